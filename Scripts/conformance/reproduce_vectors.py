@@ -21,7 +21,7 @@ WRITERS = {
     for name in (
         "pipelines", "customers", "image-tokens", "records", "parity", "fleet", "invitations",
         "circle", "accounting", "tasks", "sparse-models", "groups", "rendezvous", "curated",
-        "members", "pairing", "activity", "orders",
+        "members", "pairing", "activity", "orders", "backlogs",
     )
 }  # fmt: skip
 # These print their file instead.

@@ -110,7 +110,7 @@ struct MetricsTests {
         return (value.array ?? value.object?.values ?? []).flatMap { strings(in: $0) }
     }
 
-    @Test func `batches report their backlog and its time, without an earlier run's results`() {
+    @Test func `batches report what remains and its time, without an earlier run's results`() {
         let (metrics, start) = (BatchMetrics(), Instant.origin + .seconds(1))
         var progress = RunProgress(taskCount: 100, resumedCount: 40, at: start)
         func lines(after seconds: Int) -> [Substring] {
@@ -129,10 +129,10 @@ struct MetricsTests {
                 #"bored_batches{state="running"} 1"#, #"bored_batches{state="queued"} 0"#,
                 #"bored_batch_requests_total{result="completed"} 18"#,
                 #"bored_batch_requests_total{result="failed"} 2"#,
-                "bored_batch_backlog_requests 40", "bored_batch_remaining_seconds 40",
+                "bored_batch_remaining_requests 40", "bored_batch_remaining_seconds 40",
             ])
         metrics.remove("batch")
-        #expect(lines(after: 21).contains("bored_batch_backlog_requests 0"))
+        #expect(lines(after: 21).contains("bored_batch_remaining_requests 0"))
     }
 
     @Test func `the dashboard shows only metrics that exist`() throws {

@@ -69,6 +69,8 @@ final class EngineChain {
     /// Whether the entry has an only stage generate the tokens, and whether stages can do that.
     var placesOrders = false
     var storesHead = true
+    /// The tokens that a stage is told to expect, as for a backlog's task.
+    var expectedIDs: [Int] = []
     private var hasOrder = false
     private var tags: TagSequence?
     /// The length of each prefix that the stages have restored.
@@ -352,7 +354,8 @@ final class EngineChain {
             finish(.cacheImported(id, position: position), by: number)
         case .closeCache(let id): wantedNames += engine.close(id)
         case .tagRows(let tags): engine.tag(tags)
-        case .generate(let offer, let order):
+        case .generate(let offer, var order):
+            order.expectedIDs = expectedIDs
             if engine.begin(order) { engine.install(storesHead ? ends : nil, for: offer.model) }
         case .halt(let id): engine.halt(id)
         }

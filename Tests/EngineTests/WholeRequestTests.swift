@@ -58,6 +58,18 @@ import Transformers
         #expect(chain.members[1...].map { $0.core.counters.ordersAccepted } == [1, 1, 1])
     }
 
+    @Test(arguments: `a model split over three stages`.names, [20, 50])
+    func `verifies a predecessor's tokens in few steps, and is not misled by a wrong one`(
+        name: String, wrongIndex: Int
+    ) throws {
+        let (chain, model) = try Self.chain(name, holderCount: 1)
+        let expected = try Self.answerAlone(model, try Self.settings())
+        chain.expectedIDs = expected
+        chain.expectedIDs[wrongIndex] ^= 1
+        #expect(try chain.answer(to: Self.prompt, settings: try Self.settings()) == expected)
+        #expect(chain.members[1].engine.counters.batchesRun <= 60 - wrongIndex + 14)
+    }
+
     @Test(arguments: ["granite", "qwen35"])
     func `stops by itself, sends only tokens, and reuses its prefix cache`(name: String) throws {
         let (chain, model) = try Self.chain(name, holderCount: 1, keepTime: .seconds(600))

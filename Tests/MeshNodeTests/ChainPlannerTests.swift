@@ -37,7 +37,7 @@ import Wire
         var nodes: [NodeID] = []
         for _ in 0..<16 {
             guard case .stages(let chain) = mesh.planner.firstChain() else { break }
-            mesh.open.add(chain, isBackground: true)
+            for stage in chain { mesh.open.add(stage.node, isBackground: true) }
             nodes += chain.map(\.node)
         }
         #expect(nodes.count == 16 && (7...9).contains(nodes.count { $0 == id(1) }))
@@ -48,7 +48,7 @@ import Wire
         let cached = [stage(1, 0..<4)]
         mesh.request.load.preferredChain = cached
         mesh.states[1]?.activeRequestCount = 16
-        for _ in 0..<16 { mesh.open.add(cached, isBackground: true) }
+        for _ in 0..<16 { for stage in cached { mesh.open.add(stage.node, isBackground: true) } }
         #expect(mesh.planner.firstChain() == .stages(cached))
     }
 

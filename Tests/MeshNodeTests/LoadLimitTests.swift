@@ -19,7 +19,7 @@ import Wire
     private mutating func fill() -> [Int] {
         var nodes: [NodeID] = []
         while nodes.count < 1_000, case .stages(let chain) = mesh.planner.firstChain() {
-            mesh.open.add(chain, isBackground: true)
+            for stage in chain { mesh.open.add(stage.node, isBackground: true) }
             nodes += chain.map(\.node)
         }
         return mesh.states.keys.sorted().map { number in nodes.count { $0 == MeshSketch.id(number) }

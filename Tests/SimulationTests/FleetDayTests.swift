@@ -12,7 +12,7 @@ struct FleetDayTests {
 
     @Test(.slow) func `batches fill the cars that stay, and chats still get through`() throws {
         var day = settings(from: 6 * 60 + 55)
-        (day.batchServerCount, day.chatLoad) = (4, 0.05)
+        day.chatLoad = 0.05
         let report = FleetDay(day).run()
         show("\(report.total), \(report.departureCount) departures, \(report.firstTokenTimes)")
         #expect(report.total.shareOfIdle(.delivered) > 0.75 && report.departureCount > 0)
@@ -22,10 +22,20 @@ struct FleetDayTests {
         #expect(try #require(report.firstTokenTimes.percentile(50)) < .seconds(60))
     }
 
+    @Test(.slow) func `the cars stay busy while their gateway is cut off, and deliver afterward`() {
+        var day = settings(from: 60)
+        (day.carCount, day.warmUp, day.length, day.outage) = (
+            6, .minutes(10), .minutes(25), .minutes(20)
+        )
+        let report = FleetDay(day).run()
+        show("\(report.total), \(report.finishedShare) finished")
+        #expect(report.total.shareOfIdle(.unused) < 0.02 && report.finishedShare > 0.85)
+    }
+
     @Test(.slow) func `at twice the capacity, the excess is refused and the rest completes`() throws
     {
         var day = settings(from: 60)
-        (day.batchServerCount, day.chatLoad) = (0, 2)
+        (day.hasBatch, day.chatLoad) = (false, 2)
         let report = FleetDay(day).run()
         show("\(report.total), \(report.refusedCount) refused")
         #expect(report.total.shareOfIdle(.delivered) > 0.75 && report.failedCount == 0)

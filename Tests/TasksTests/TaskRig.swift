@@ -181,7 +181,7 @@ final class TaskRig {
         case .misbehaved(let id): misbehaved.append(id)
         case .timedOut(let id): timedOut.append(id)
         case .earned(let work, let worker, _): earned[worker, default: 0] += work
-        case .worked, .confirmed, .referred: break
+        case .worked, .confirmed, .referred, .sought, .generated, .received, .backlogsChanged: break
         }
     }
 

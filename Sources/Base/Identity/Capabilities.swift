@@ -31,6 +31,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let wakeOnLAN = Capabilities(rawValue: 1 << 10)
     /// The node's stages take orders to generate tokens by themselves.
     public static let generates = Capabilities(rawValue: 1 << 11)
+    /// The node keeps backlogs of generation tasks.
+    public static let keepsBacklogs = Capabilities(rawValue: 1 << 12)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

@@ -128,6 +128,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case blobSource = 0xAA
     case shareBlob = 0xAB
     case blobProgress = 0xAC
+    case fillBacklog = 0xAD
+    case backlogStatus = 0xAE
 
     // Tensor parallelism
     case askHelp = 0xB0
@@ -175,7 +177,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
         case .askVouchers, .vouchers: .collection
         case .policyVersion, .askPolicy, .policy, .askStatus, .status: .policies
         case .askWorker, .workerStatus, .offerTask, .askTask, .taskStatus, .taskDone, .closeTask,
-            .askBlob, .blobPart, .sharesBlobs, .blobSource, .shareBlob, .blobProgress:
+            .askBlob, .blobPart, .sharesBlobs, .blobSource, .shareBlob, .blobProgress,
+            .fillBacklog, .backlogStatus:
             .tasks
         case .askHelp, .helpGranted, .helpDeclined: .groups
         case .askBlocks, .blocksHeld, .askBlock, .blockPart, .eraseBlocks: .blocks

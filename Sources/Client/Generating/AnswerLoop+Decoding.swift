@@ -53,6 +53,7 @@ extension AnswerLoop {
             guard let id = event.request, let place = scheduler.running[id],
                 let request = requests[place.request], let model = request.model
             else { continue }
+            if redelegate(request, after: event) { continue }
             let buffers = models.buffers(for: model, session.loop.engine.kernels)
             do throws(AnswerError) {
                 let rows = try request.answers[place.answer].generation.take(

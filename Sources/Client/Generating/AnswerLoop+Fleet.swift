@@ -39,7 +39,7 @@ extension AnswerLoop {
         let now = SystemClock.now()
         guard fleetWatch.nextLook <= now else { return }
         fleetWatch.nextLook = now + FleetWatch.interval
-        let used = Set(requests.values.compactMap { $0.model?.digest })
+        let used = usedModels
         models.closeDeleted(used.contains, &session.loop)
         let stalled = stalls(at: now)
         fleetWatch.waits = fleetWatch.waits.filter { stalled[$0.key] != nil }

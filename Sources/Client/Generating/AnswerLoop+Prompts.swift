@@ -29,7 +29,7 @@ extension AnswerLoop {
             return fail(id, .refused(account.refusal))
         }
         if let id { requests[id]?.modelName = name }
-        let used = Set(requests.values.compactMap { $0.model?.digest })
+        let used = usedModels
         let outcome = models.want(name, for: id, isInUse: { used.contains($0) }, &session.loop)
         if let id, let outcome { read(id, outcome) }
     }
@@ -133,10 +133,24 @@ extension AnswerLoop {
         _ prompts: [TokenPrompt], of request: RunningRequest, _ model: OpenedModel,
         _ residence: Residence?
     ) {
-        let id = request.id
-        request.localNode = residence?.localNode
         if let residence { models.update(model, pieces: residence.pieces, &session.loop) }
-        for (number, prompt) in prompts.enumerated() {
+        guard !delegate(prompts, of: request, model, residence),
+            addAnswers(prompts, to: request, model, residence)
+        else { return }
+        for number in prompts.indices {
+            scheduler.add(
+                AnswerPlace(request: request.id, answer: number), isBackground: request.isBackground
+            )
+        }
+    }
+
+    /// Prepares a request's responses, or fails it and returns false.
+    mutating func addAnswers(
+        _ prompts: [TokenPrompt], to request: RunningRequest, _ model: OpenedModel,
+        _ residence: Residence?
+    ) -> Bool {
+        request.localNode = residence?.localNode
+        for prompt in prompts {
             do throws(AnswerError) {
                 let added = try RunningAnswer(
                     request, model, prompt, timeout: settings.session.timeout)
@@ -152,10 +166,10 @@ extension AnswerLoop {
                 }
                 request.answers.append(added)
             } catch {
-                return fail(id, error)
+                fail(request.id, error)
+                return false
             }
-            scheduler.add(
-                AnswerPlace(request: id, answer: number), isBackground: request.isBackground)
         }
+        return true
     }
 }

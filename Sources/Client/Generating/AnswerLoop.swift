@@ -30,6 +30,7 @@ struct AnswerLoop: ~Copyable {
     /// The thread that runs draft models. It starts with the first response that has one.
     var draftThread: WorkerThread?
     var requests: [ClientRequestID: RunningRequest] = [:]
+    var delegated = DelegatedRequests()
     var scheduler = AnswerScheduler()
     /// The number of batches of logits computed so far.
     var batchCount = 0
@@ -70,7 +71,7 @@ struct AnswerLoop: ~Copyable {
             for message in messages.takeAll() { message(&self) }
             advance(events)
             for case .modelUnloaded(let model) in events
-            where !requests.values.contains(where: { $0.model?.digest == model }) {
+            where !usedModels.contains(model) {
                 models.close(model, &session.loop)
             }
             advanceDrafts()
@@ -81,6 +82,7 @@ struct AnswerLoop: ~Copyable {
             for (id, outcome) in models.advance(&session.loop) { read(id, outcome) }
             for (id, outcome) in encoders.advance(events, &session.loop) { read(id, outcome) }
             for (id, outcome) in images?.takeOutcomes() ?? [] { read(id, outcome) }
+            advanceDelegated()
             if scheduler.hasBackground { yieldToInteractive() }
             scheduler.startWaiting(of: requests, on: &session.loop)
             closing = closing.compactMap { answer in
@@ -100,10 +102,14 @@ struct AnswerLoop: ~Copyable {
         }
     }
 
+    var usedModels: Set<Digest> {
+        Set(requests.values.compactMap { $0.model?.digest } + delegated.jobs.keys.map(\.model))
+    }
+
     private var nextDeadline: Instant {
         var deadline = min(
             models.nextDeadline, observers.deadline, defaults.deadline, encoders.nextDeadline,
-            draftDeadline, names.deadline, scheduler.readmissionTime,
+            draftDeadline, names.deadline, scheduler.readmissionTime, delegated.nextDeadline,
             requests.isEmpty ? .never : fleetWatch.nextLook)
         for answer in closing { deadline = min(deadline, answer.deadline) }
         for place in scheduler.polled {
@@ -115,6 +121,7 @@ struct AnswerLoop: ~Copyable {
 
     consuming func finish() {
         for id in Array(requests.keys) { fail(id, .shuttingDown) }
+        closeJobs()
         for index in closing.indices { closing[index].deliver() }
         let (longReader, imageWorkers, draftThread) = (longReader, images?.workers, draftThread)
         session.finish {
@@ -130,7 +137,8 @@ struct AnswerLoop: ~Copyable {
         requests[request.id] = request
         let isBackground = request.isBackground
         let limit = isBackground ? Limits.backgroundRequestCount : Limits.openRequestCount
-        guard requests.values.count(where: { $0.isBackground == isBackground }) <= limit,
+        let count = requests.values.count { $0.isBackground == isBackground && !$0.isDelegated }
+        guard count <= limit,
             hasRoomForImages(of: request)
         else {
             return fail(request.id, .overloaded(.requests))
@@ -186,6 +194,7 @@ struct AnswerLoop: ~Copyable {
     /// Removes a generation request from the client, and frees its KV caches on the stages.
     @discardableResult
     mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
+        undelegate(id)
         guard let request = requests.removeValue(forKey: id) else { return nil }
         encoders.forget(id)
         images?.remove(id)

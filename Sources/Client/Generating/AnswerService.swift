@@ -54,12 +54,18 @@ public final class AnswerService: Sendable {
     /// Starts generating the responses to a request. The callback's events end with one
     /// `ended` per response, or with `failed`.
     ///
-    /// - Parameter account: The customer to charge, or nil for the owner.
+    /// - Parameters:
+    ///   - account: The customer to charge, or nil for the owner.
+    ///   - onDelegation: Is called if a batch's request goes to a worker's backlog. From then on,
+    ///     it does not count against the limit on open requests.
     public func ask(
         _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,
-        trace: AnswerTrace? = nil, onUpdate: @escaping UpdateHandler
+        trace: AnswerTrace? = nil, onDelegation: (@Sendable () -> Void)? = nil,
+        onUpdate: @escaping UpdateHandler
     ) {
-        begin(RunningRequest(id, .answer(request, onUpdate), account: account, trace: trace))
+        let running = RunningRequest(id, .answer(request, onUpdate), account: account, trace: trace)
+        running.onDelegation = onDelegation
+        begin(running)
     }
 
     /// Counts the tokens in a request's prompt after the chat template is applied, and passes
@@ -89,7 +95,11 @@ public final class AnswerService: Sendable {
 
     /// Cancels a generation request and frees its state on the stages. Its callback may still
     /// receive events that were already in flight.
-    public func cancel(_ id: ClientRequestID) { messages.require { $0.remove(id) } }
+    public func cancel(_ id: ClientRequestID) { cancel([id]) }
+
+    public func cancel(_ ids: [ClientRequestID]) {
+        messages.require { loop in for id in ids { loop.remove(id) } }
+    }
 
     /// Pauses or resumes generation for a request, to apply backpressure from a slow client.
     public func hold(_ id: ClientRequestID, _ isHeld: Bool) {

@@ -4,6 +4,7 @@ import Platform
 public import Primitives
 import Runtime
 import Store
+import Tasks
 
 /// The configuration of `AnswerService`.
 public struct AnswerSettings: Sendable {
@@ -33,6 +34,16 @@ public struct AnswerSettings: Sendable {
     public var fetchesMTPLayers = true
     /// Whether a name comes to mean a model's update. The results of a batch must not mix versions.
     public var followsUpdates = false
+
+    /// What a later process of this user is called that may take over the tasks which this one
+    /// leaves with its workers, or nil if none may.
+    public private(set) var backlogName: String?
+
+    /// Prepares a client to run batches on as many workers as a job can have.
+    public mutating func runBatches(as name: String) {
+        backlogName = name
+        session.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
+    }
 
     public init(_ session: ClientSettings) { self.session = session }
 

@@ -6,6 +6,10 @@ extension Limits {
     /// The maximum number of requests that a client handles at once, apart from those of batches.
     /// Further clients are told to retry.
     public static let openRequestCount = 256
+    /// The requests that a batch runs at once on each chain, by default.
+    public static let batchRequestsPerChain = 16
+    /// The most requests that a job of generation tasks runs on chains instead.
+    static let chainedCount = backgroundRequestCount / 2
     /// The maximum number of queued completions across all open API requests. A client whose
     /// request would exceed this is told to retry.
     public static let waitingAnswerCount = 4 * answersPerRequest

@@ -8,6 +8,8 @@ public protocol RequestAccount: Sendable {
     var hasOwnModels: Bool { get }
     /// The error for a model that the customer may not use.
     var refusal: any Error { get }
+    /// The tokens that are left of the customer's quota, or nil if it has none.
+    var remainingTokenCount: Int? { get }
 
     /// Throws unless the customer may use the model that a request turned out to mean.
     func checkAccess(to model: ModelTraits) throws

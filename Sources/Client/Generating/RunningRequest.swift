@@ -32,6 +32,9 @@ final class RunningRequest: @unchecked Sendable {
     /// The account of the customer that a request is for; nil for the owner's requests.
     let account: (any RequestAccount)?
     let trace: AnswerTrace?
+    /// Whether the request has been in a job of generation tasks.
+    var isDelegated = false
+    var onDelegation: (@Sendable () -> Void)?
     /// The names of the user's computers when a chain was last opened.
     var names = NodeNames()
     /// The name by which its model is sought, which is the default's if it has named none.
@@ -99,6 +102,8 @@ final class RunningRequest: @unchecked Sendable {
     func reportNotice(_ text: String) {
         if case .open(_, let onNotice, _) = task { onNotice(text) } else { emit(.notice(text)) }
     }
+
+    func reportDelegation() { onDelegation.take()?() }
 
     func reportProgress(_ progress: ImageProgress) { emit(.encoding(progress)) }
 

@@ -586,6 +586,12 @@ extension DistributedGeneration {
         if isHeld { loop.with { $0.halt(request, at: $1, into: &$2) } }
     }
 
+    /// Takes the tokens that a worker has generated from the prompt, for `adoptToken`.
+    public func take(generated tokens: [Int], isUnverified: Bool) {
+        (startedAt, reportedIDs) = (SystemClock.now(), tokens[...])
+        answer.stats.isUnverified = isUnverified
+    }
+
     /// Adds the next token that the stage has reported to the response. Returns false if there is
     /// none, or the response has ended. The caller takes them all before anything else.
     public func adoptToken() -> Bool {

@@ -65,6 +65,22 @@ public struct ServiceMetrics: Sendable {
         requests[id] = Request(askedAt: isTimed ? now : nil, answers: answers)
     }
 
+    /// Counts a batch's request as running while it is in a worker's backlog. There may be far more
+    /// of those than requests can be tracked.
+    mutating func delegated(_ id: ClientRequestID, answerCount: Int, model: String) {
+        requests[id] = nil
+        let label = addModel(model)
+        models.update(label) { $0.runningCount += UInt64(answerCount) }
+    }
+
+    /// Tracks a request again that has come back from a backlog.
+    mutating func returned(_ id: ClientRequestID, answerCount: Int, model: String, at now: Instant)
+    {
+        let label = addModel(model)
+        models.update(label) { $0.runningCount -= UInt64(answerCount) }
+        asked(id, answerCount: answerCount, isTimed: false, at: now)
+    }
+
     /// Counts an API request that was rejected because a queue was full.
     public mutating func refused() { refusedCount += 1 }
 
@@ -178,7 +194,8 @@ public struct ServiceMetrics: Sendable {
             sum + request.answers.count { if case .waiting = $0 { true } else { false } }
         }
         text.add(
-            "num_requests_running", .gauge, "Responses being generated.", of { $0.runningCount })
+            "num_requests_running", .gauge, "Responses being generated, or waiting on a worker.",
+            of { $0.runningCount })
         text.add(
             "num_requests_waiting", .gauge, "Responses waiting for a chain.",
             [.init(Double(waitingCount))])

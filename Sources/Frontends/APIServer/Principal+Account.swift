@@ -22,6 +22,7 @@ extension Principal {
 
 /// An account without limits, which keeps a phone out of the owner's caches.
 private struct PhoneAccount: RequestAccount {
+    let remainingTokenCount: Int? = nil
     let customerID: CustomerID
     var hasOwnModels: Bool { true }
     var refusal: any Error { GatewayError(.forbidden, "That model is not allowed.") }

@@ -11,6 +11,8 @@ final class OrderedResponse: @unchecked Sendable {
     private let stopIDs: [Int]
     private let drafter: PromptLookup?
     private var generation: Generation
+    /// The tokens that probably come next, by their positions, until one of them is wrong.
+    private var expectedIDs: ArraySlice<Int>
     /// The number of tokens that the entry has sent or has been told of.
     private var knownCount: Int
     private var figures = GenerationProgress.Figures()
@@ -37,6 +39,8 @@ final class OrderedResponse: @unchecked Sendable {
         }
         generation.skip(order.position)
         (request, seat, stopIDs) = (order.request, order.seat, order.stopIDs)
+        expectedIDs =
+            order.expectedIDs.isEmpty ? [] : (order.ids + order.expectedIDs)[order.ids.count...]
         (knownCount, drafter) = (order.ids.count, order.allowsDrafts ? PromptLookup() : nil)
     }
 
@@ -54,7 +58,13 @@ final class OrderedResponse: @unchecked Sendable {
         guard let head, !isHalted else { return nil }
         generation.largeStepRowCount = isLarge ? Limits.rowsPerStep : nil
         generation.draftConditions.requestCount = Double(requestCount)
-        if let drafter { generation.draft(with: Drafting(drafter, now: clock)) }
+        let new = expectedIDs.isEmpty ? [] : generation.ids.dropFirst(expectedIDs.startIndex)
+        expectedIDs = expectedIDs.starts(with: new) ? expectedIDs.dropFirst(new.count) : []
+        if !expectedIDs.isEmpty {
+            generation.expect(expectedIDs)
+        } else if let drafter {
+            generation.draft(with: Drafting(drafter, now: clock))
+        }
         guard let next = generation.nextRows(at: clock()) else { return nil }
         rows = next
         var step = Step(

@@ -175,6 +175,7 @@ public struct NodeLoop: ~Copyable {
         if let store { self.node.setSpareDisk(byteCount: store.spareByteCount) }
         tellCalendar()
         restorePolicy()
+        restoreBacklogs()
     }
 
     /// Runs one batch of steps on the compute thread, and posts the results to the event loop.
@@ -462,6 +463,7 @@ extension NodeLoop {
         case .keepReputation(let reputation): try? directory?.keep(reputation)
         case .keepRevocations(let list): try? directory?.keep([list], of: fleet)
         case .keepMembers(let list): keep(list)
+        case .keepBacklogs(let bytes): keep(backlogs: bytes)
         case .policy(let effect): start(effect)
         case .keepEvidence(let evidence): keep(evidence.encoded, against: evidence.record.id)
         case .keepTaskEvidence(let evidence): keep(evidence.encoded, against: evidence.record.id)

@@ -61,6 +61,7 @@ public struct DataFile: Sendable {
         .init("shared-models", "The models that your computers have asked for, pinned or unpinned"),
         .init("inventories", "Your other computers' models, and deletions that await them"),
         .init("kv-cache/", "The encrypted KV caches of long prompts"),
+        .init("backlogs", "The encrypted requests of batches that the node has yet to answer"),
         .init("cache-key", "The secret that encrypts your KV caches on all computers"),
         .init("cache-keep", "The node's `--keep`, which the server and commands obey too"),
         .init("chat-history", "The messages that the arrow keys recall in a chat"),

@@ -9,6 +9,7 @@ public struct Workloads: Sendable {
         WebAssemblyWorkload.self,
         TileWorkload.self,
         TrainingWorkload.self,
+        GenerationWorkload.self,
     ]
 
     private let workloads: [any Workload]

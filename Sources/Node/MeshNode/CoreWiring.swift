@@ -283,8 +283,12 @@ extension CoreWiring {
             messages: Messages(accepts: { $0.module == .tasks }) { node, message, now, _ in
                 node.receiveTaskMessage(message.bytes, from: message.peer, at: now)
             },
-            timers: Timers(nextDeadline: { $0.tasks.nextDeadline }) { node, now, _ in
+            timers: Timers(nextDeadline: {
+                min($0.tasks.nextDeadline, $0.backlogRunner.nextDeadline)
+            }) {
+                node, now, _ in
                 node.tasks.fire(at: now)
+                node.backlogRunner.isDue = true
             },
             events: Events(repeats: false) { node, now, outbox in
                 node.drainTasks(at: now, into: &outbox)

@@ -32,7 +32,7 @@ extension Node {
 
     // MARK: both sides
 
-    private mutating func layerWork(of model: Digest) -> [LayerWork] {
+    mutating func layerWork(of model: Digest) -> [LayerWork] {
         let describe = settings.layerWork
         return accounting.layerWork(of: model) {
             let signed =

@@ -26,6 +26,7 @@ extension Node {
         atOldLoad.demands = gossip.ownState.demands
         let isRoutine = hasLargeNeighborhood && atOldLoad == gossip.ownState
         updateHoldings(state.holdings)
+        backlogRunner.isDue = true
         if changed { gossip.setState(state, isRoutine: isRoutine, at: now, into: &outgoing) }
     }
 
@@ -72,9 +73,7 @@ extension Node {
     /// Whether a newcomer to a large swarm has yet to learn its size or its own neighbors. Until
     /// then it would take its layers for rare, and so would every other newcomer.
     private func isLearningSwarm(at now: Instant) -> Bool {
-        guard now.since(min(now, deadlines.joinedAt)) < NodeSettings.adSettleTime else {
-            return false
-        }
+        guard deadlines.hasJustJoined(at: now) else { return false }
         let limit = settings.neighbourhoodLimit
         return kademlia.hasSizeSample
             ? nodeCountEstimate > 4 * limit && gossip.known.count < limit / 4
@@ -89,12 +88,8 @@ extension Node {
         if host(at: now, { $0.measureDemand(given: $1) }) { deadlines.load.hasChanged = true }
         let announced = gossip.ownState.activeRequestCount
         guard deadlines.load.hasChanged || announced != stageCount else { return }
-        if hasLargeNeighborhood {
-            let isLarge = abs(stageCount - announced) >= max(2, announced / 4) || stageCount == 0
-            let intervals = NodeSettings.crowdedLoadIntervals
-            guard now.since(deadlines.load.toldAt) >= (isLarge ? intervals.large : intervals.small)
-            else { return }
-        }
+        guard !hasLargeNeighborhood || deadlines.isLoadDue(stageCount, after: announced, at: now)
+        else { return }
         (stateChanged, deadlines.load) = (true, (now, false))
     }
 }

@@ -19,7 +19,12 @@ extension Node {
     /// Members of the fleet or circle don't count, although they are checked too.
     public func isUnverified(_ id: RequestID, chain: [StageAssignment]) -> Bool {
         if case .confirmed = checkOutcome(of: id) { return false }
-        return !isInFleet && chain.contains { isStranger($0.node) && !circle.contains($0.node) }
+        return chain.contains { isUnverified($0.node) }
+    }
+
+    /// Whether a peer's results count as unverified unless another confirms them.
+    public func isUnverified(_ peer: NodeID) -> Bool {
+        !isInFleet && isStranger(peer) && !circle.contains(peer)
     }
 
     /// Whether a request only repeats the work of another chain, to verify it.
@@ -90,7 +95,8 @@ extension Node {
             case .report(let id, let update): emit(event: update.event(for: id))
             case .keepReputation(let reputation): emit(.keepReputation(reputation))
             case .keepEvidence(let evidence): emit(.keepEvidence(evidence))
-            case .sendSteps(let id): sendUnsentSteps(of: id, at: now)
+            case .sendSteps(let id):
+                verifier.sendUnsentSteps(of: id, on: &pipelines, at: now, into: &outgoing)
             case .openReplica(let check):
                 let id = pipelines.client.newRequest()
                 if let replica = verifier.addReplica(id, to: check, at: now) {
@@ -134,21 +140,5 @@ extension Node {
         }
         if let settled { host(at: now) { $0.endStandIn(for: settled, given: $1) } }
         return settled != nil
-    }
-
-    /// Sends the queued steps of a request under verification to each chain that runs it, as many
-    /// as that chain accepts.
-    mutating func sendUnsentSteps(of id: RequestID, at now: Instant) {
-        for batch in verifier.unsentSteps(of: id) {
-            let sent = batch.steps.indices.prefix { index in
-                let step = batch.steps[index]
-                return pipelines.step(
-                    batch.request, position: step.position, rowCount: step.rowCount,
-                    resultCount: step.resultCount, rows: step.rows, embeddings: step.embeddings,
-                    settledPosition: step.settledPosition,
-                    mayBeCached: index < batch.cacheableCount, at: now, into: &outgoing)
-            }
-            verifier.sent(stepCount: sent.count, on: batch.request)
-        }
     }
 }

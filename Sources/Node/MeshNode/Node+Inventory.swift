@@ -35,27 +35,16 @@ extension Node {
             if new == nil, inventory.isWritable, entry?.isShared != false || old.isImported {
                 forget(deleted: old.model, at: now)
             } else if let entry, let new, new.hasPiece != old.hasPiece {
-                reconcile(entry, with: new, at: now)
+                let (pieces, hasNews) = catalog.pieces(of: entry, given: new)
+                if pieces != entry.pieces {
+                    apply(catalog.piecesFound(pieces, of: new.model), at: now)
+                }
+                if hasNews { emit(.storeManifest(entry.manifest)) }
             }
         }
         for node in circle.connectedNodes { shareInventory(with: node) }
         emit(event: .inventoriesChanged)
         settle(at: now, into: &outbox)
-    }
-
-    /// Catches up with the pieces that a pull or an import has added to a model, or handed off.
-    private mutating func reconcile(_ entry: ModelEntry, with copy: ModelCopy, at now: Instant) {
-        var (pieces, hasNews) = (entry.pieces, false)
-        for (index, isStored) in zip(pieces.indices, copy.hasPiece) {
-            if isStored, pieces[index] != .complete {
-                hasNews =
-                    hasNews || copy.isWhole || !catalog.awaits(pieceIndex: index, of: copy.model)
-            } else if !isStored, pieces[index] == .complete, !entry.uses(piece: index) {
-                pieces[index] = .absent
-            }
-        }
-        if pieces != entry.pieces { apply(catalog.piecesFound(pieces, of: copy.model), at: now) }
-        if hasNews { emit(.storeManifest(entry.manifest)) }
     }
 
     // MARK: driver interface, as a client
@@ -106,12 +95,8 @@ extension Node {
     /// Asks the circle to delete a model: the running nodes now, and the others when they return.
     public mutating func askToDelete(_ model: Digest, at now: Instant, into outbox: inout Outbox) {
         let running = stocktakers.filter { !isSilent($0, at: now) }
-        let absent = (inventories + stock.table.departed).filter { !running.contains($0.node) }
-        let later = absent.compactMap { inventory in
-            inventory.copy(of: model).map {
-                Deletion(of: model, on: inventory.node, stamp: $0.stamp)
-            }
-        }
+        let later = (inventories + stock.table.departed).filter { !running.contains($0.node) }
+            .compactMap { $0.deletion(of: model) }
         for node in running {
             let deletions = [Deletion(of: model, on: node)] + later
             circle.send(.deleteModel(deletions), to: node, into: &outgoing)

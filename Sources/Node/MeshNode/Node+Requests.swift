@@ -87,7 +87,7 @@ extension Node {
                 resultCount: resultCount, rows: rows)
             (step.embeddings, step.settledPosition) = (embeddings, settledPosition)
             let isAdded = verifier.add(step, mayBeCached: mayBeCached, to: id)
-            sendUnsentSteps(of: id, at: now)
+            verifier.sendUnsentSteps(of: id, on: &pipelines, at: now, into: &outgoing)
             settle(at: now, into: &outbox)
             return isAdded
         }
@@ -175,7 +175,10 @@ extension Node {
     public mutating func finish(
         _ result: StageResult, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
-        let isHere = pipelines.finish(result, at: now, into: &outgoing)
+        let isHere =
+            backlogRunner.take(
+                result, &tasks, isAlone: pipelines.server.stageCount == 0, at: now)
+            || pipelines.finish(result, at: now, into: &outgoing)
         if isHere, case .blocksMissing(let id, let missing) = result {
             fetch(missing, for: id, at: now)
         }
@@ -192,8 +195,8 @@ extension Node {
         return isHere
     }
 
-    /// The number of stages running on this node, including those of its own requests.
-    public var stageCount: Int { pipelines.server.stageCount }
+    /// The number of stages running on this node, including its own and those of its backlogs.
+    public var stageCount: Int { pipelines.server.stageCount + backlogRunner.count }
 
     /// The number of stages that this node has accepted since it started.
     public var acceptedStageCount: Int { Int(pipelines.counters.stagesOpened) }
@@ -276,6 +279,7 @@ extension Node {
     }
 
     private mutating func noteStage(_ work: StageWork, at now: Instant) {
+        backlogRunner.isDue = true
         switch work {
         case .openCache(let offer):
             blockFetcher.stageOpened()

@@ -146,7 +146,10 @@ extension Node {
 
     /// The number of requests that are running on a model's layers, under any of its names.
     func stageCount(of model: Digest) -> Int {
-        hosting.aliases.digests(of: model).reduce(0) { $0 + pipelines.server.stageCount(of: $1) }
+        let own = backlogRunner.stages.count { $0.model == model }
+        return hosting.aliases.digests(of: model).reduce(own) {
+            $0 + pipelines.server.stageCount(of: $1)
+        }
     }
 
     /// The manifests of this node's models and of those that its neighbors announce.

@@ -10,7 +10,7 @@ extension Node {
     public var isWorkingForCircle: Bool {
         guard isServing, !isCurated else { return false }
         let clients = pipelines.server.entries + (tasks.isWorkingForOthers ? tasks.clients : [])
-        return clients.contains { circle.contains($0) }
+        return (clients + backlogRunner.clients).contains { circle.contains($0) }
     }
 
     /// The bytes of models that the node has sent to its fleet, and received from it.

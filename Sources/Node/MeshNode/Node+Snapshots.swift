@@ -70,22 +70,12 @@ extension Node {
     }
 
     func links(to peers: [NodeID], at now: Instant) -> LinkTable {
-        var origin = LinkTable.Origin(record)
-        origin.coordinate = gossip.ownState.coordinate
-        origin.uplinkRate = sessions.uplinkRate
-        origin.isOnInternet = sessions.hasMetStrangers
-        origin.knownStateCount = gossip.known.count
+        let origin = LinkTable.Origin(record, gossip, sessions)
         return LinkTable(from: origin, to: peers.map { profile(of: $0, at: now) }, at: now)
     }
 
     private func profile(of peer: NodeID, at now: Instant) -> PeerProfile {
-        var profile = PeerProfile(peer, record: knownRecord(of: peer))
-        let known = gossip.known[peer]
-        profile.coordinate = known?.signed.state.coordinate
-        profile.gossipHeardAt = known?.heardAt
-        profile.sessionHeardAt = sessions.path(to: peer)?.heardAt
-        profile.measuredRoundTrip = sessions.roundTrip(to: peer)
-        profile.minimumRoundTrip = sessions.minimumRoundTrip(to: peer)
+        var profile = PeerProfile(peer, record: knownRecord(of: peer), gossip, sessions)
         profile.party = party(of: peer, profile.record)
         profile.isSuspected = profile.record.map { isSuspected($0, at: now) } ?? false
         profile.isInRegion = isInRegion(peer)
@@ -94,12 +84,5 @@ extension Node {
     }
 
     /// The peers with which this node has an established session without a relay, ordered by ID.
-    var directPeers: [DirectPeer] {
-        let links = gossip.activePeers
-        return sessions.establishedPeers.compactMap { id in
-            var peer = sessions.directPeer(id)
-            peer?.isGossipLink = links.contains(id)
-            return peer
-        }
-    }
+    var directPeers: [DirectPeer] { sessions.directPeers(gossipLinks: gossip.activePeers) }
 }

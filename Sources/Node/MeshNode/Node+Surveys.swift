@@ -42,16 +42,15 @@ extension Node {
         // Without any peer, a lookup would end immediately.
         guard census.hasBegun || !sessions.establishedPeers.isEmpty else { return }
         for sight in kademlia.takeSights() { census.see(sight, at: now) }
-        for known in gossip.known.values { census.take(known.signed.state, at: now) }
-        for id in census.awaitedNodes where sessions.isEstablished(id) { census.meet(id) }
-        for block in census.searchedBlocks where !kademlia.isLookingUp(block.topic) {
-            let ads = directory.adHolders.ads(for: block.model, at: now)
-            census.find(ads.map { ($0.record.id, $0.holding) }, of: block)
-        }
+        census.take(from: gossip, sessions, kademlia, directory.adHolders, at: now)
         let heardStates = census.wantsStates
         let questions = census.next(byteCount: byteCount, at: now)
         if census.wantsStates != heardStates {
-            if census.wantsStates { resumeGossip() } else { restGossip(at: now) }
+            if census.wantsStates {
+                gossip = settings.gossipCore(keys, record, seed: random.next())
+            } else {
+                restGossip(at: now)
+            }
         }
         for question in questions { ask(question, at: now, into: &outbox) }
         settle(at: now, into: &outbox)
@@ -75,11 +74,4 @@ extension Node {
     /// Suspends gossip while a client samples a swarm. A client normally asks each new peer for all
     /// its node states, up to 60 kB each, and sampling meets hundreds of peers.
     private mutating func restGossip(at now: Instant) { gossip.leave(at: now, into: &outgoing) }
-
-    private mutating func resumeGossip() {
-        gossip = GossipCore(
-            keys: keys, record: record, settings: settings.gossip,
-            puzzleBitCount: settings.puzzleBitCount, initialSequence: settings.firstSequence,
-            seed: random.next())
-    }
 }

@@ -129,7 +129,7 @@ extension Node {
     /// The idle peers that may run a job's tasks, those with a session first.
     private func workerCandidates(in scope: WorkerScope, at now: Instant) -> [NodeRecord] {
         let records = gossip.known.values.map(\.signed).filter {
-            scope.admits($0.record) && isAvailable($0.state)
+            scope.admits($0.record, in: $0.state) && isAvailable($0.state)
                 && !verifier.policy.isBanned($0.record.id)
         }.map(\.record)
         return records.filter { sessions.isEstablished($0.id) }
@@ -156,6 +156,15 @@ extension Node {
         peer.refusal = permissions.refusal(of: .runTask(payment(of: id)), by: relation)
             .map { $0 == .busy ? .busy : .forbidden }
         peer.mayGetInputs = permissions.refusal(of: .forwardInputs, by: relation) == nil
+        if bytes.first == MessageKind.fillBacklog.rawValue {
+            guard settings.keepsBacklogs else { return }
+            let fill = try? BacklogFill(decoding: bytes)
+            if let fill, peer.refusal == nil, !generates(with: fill.model, at: now) {
+                peer.refusal = .missingModel
+            }
+            backlogRunner.isDue = true
+            return tasks.receive(fill, from: peer, at: now)
+        }
         let isChecked = permissions.refusal(of: .skipChecks, by: relation) != nil
         if verifier.policy.isBanned(id) { tasks.expel(id, at: now) }
         tasks.receive(
@@ -167,10 +176,12 @@ extension Node {
     mutating func dismissTasks() {
         let unwanted = Set(tasks.servedPeers.filter { !permits(.continueWork, by: $0) })
         tasks.dismiss(where: unwanted.contains)
+        backlogRunner.isDue = true
     }
 
     /// Acts on the task protocol's events. Returns whether there were any.
     mutating func drainTasks(at now: Instant, into outbox: inout Outbox) -> Bool {
+        runBacklogs(at: now)
         tasks.setPaused(stageCount > 0, at: now)
         guard !tasks.output.isEmpty else { return false }
         for event in tasks.output.takeEvents() {
@@ -188,6 +199,16 @@ extension Node {
                 accounting.stage.addTask(multiplyAddCount: work, for: client, &accounting.journal)
             case .earned(let work, let worker, let customer):
                 pay(worker, forTask: work, of: customer, at: now)
+            case .sought(let worker):
+                if knownRecord(of: worker.id) == nil { directory.learn(worker) }
+            case .generated(let work, let client):
+                accounting.add(work, layers: layerWork(of: work.model), for: client)
+            case .received(let work, let worker, let customer):
+                let count = work.multiplyAddCount(layers: layerWork(of: work.model))
+                pay(worker, forTask: count, of: customer, at: now)
+            case .backlogsChanged:
+                let seconds = verifier.policy.calendarSeconds
+                emit(.keepBacklogs(tasks.backlogs.save(at: now, unixSeconds: seconds)))
             case .confirmed(let peers): note(.right, of: peers)
             case .timedOut(let peer): note(.late, of: [peer])
             case .misbehaved(let peer): note(.doubted, of: [peer])

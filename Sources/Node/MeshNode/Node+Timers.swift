@@ -28,6 +28,17 @@ struct NodeDeadlines: Sendable {
         far = start + NodeSettings.farQuestionInterval
     }
 
+    func hasJustJoined(at now: Instant) -> Bool {
+        now.since(min(now, joinedAt)) < NodeSettings.adSettleTime
+    }
+
+    /// Whether a node with many neighbors may gossip a new load yet.
+    func isLoadDue(_ count: Int, after announced: Int, at now: Instant) -> Bool {
+        let isLarge = abs(count - announced) >= max(2, announced / 4) || count == 0
+        let intervals = NodeSettings.crowdedLoadIntervals
+        return now.since(load.toldAt) >= (isLarge ? intervals.large : intervals.small)
+    }
+
     var earliest: Instant { min(min(min(measure, placement), far), min(publish, seeds)) }
 }
 
@@ -88,12 +99,7 @@ extension Node {
         hosting.releaseLayersIfDue(at: now)
         if deadlines.seeds <= now {
             deadlines.seeds = now + NodeSettings.seedInterval
-            let members = directory.household.all
-            let seeds =
-                members
-                + kademlia.seeds(count: Limits.seedCount - members.count).filter { seed in
-                    !members.contains { $0.id == seed.id }
-                }
+            let seeds = directory.household.seeds(filledFrom: kademlia)
             if !seeds.isEmpty { emit(event: .keepSeeds(seeds)) }
         }
         if searchDeadline <= now {

@@ -22,15 +22,9 @@ extension Node {
     }
 
     var permissions: PeerPermissions {
-        var permissions = PeerPermissions()
-        permissions.presence = announcedPresence
-        permissions.servesCircleDuring = settings.circle.servesDuring
-        (permissions.isClient, permissions.isMetered) = (isTransient, record.isMetered)
-        permissions.takesModels = settings.circle.takesModels
-        (permissions.isInFleet, permissions.isHome) = (isInFleet, settings.circle.isHome)
-        permissions.hasPolicy = policy != nil || settings.awaitsPolicy
-        permissions.awaitsPolicy = policy == nil && settings.awaitsPolicy
-        permissions.check = settings.trust.check
+        var permissions = settings.permissions(hasPolicy: policy != nil)
+        (permissions.presence, permissions.isInFleet) = (announcedPresence, isInFleet)
+        permissions.isMetered = record.isMetered
         return permissions
     }
 

@@ -37,6 +37,7 @@ public struct Node: ~Copyable, Core {
     var blockFetcher = BlockFetcher()
     var tasks: TaskCore
     var workerSearch = WorkerSearch()
+    var backlogRunner = BacklogRunner()
     var accounting: NodeAccounts
     var circle: CircleCore
     var groups: GroupCore
@@ -97,32 +98,20 @@ public struct Node: ~Copyable, Core {
         var random = SeededRandom(seed: seed)
         let reachability = ReachabilityCore(
             local: addresses, advertised: settings.advertisedAddresses)
-        let record = NodeRecord(
-            keys: keys, sequence: settings.firstSequence, addresses: reachability.addresses,
-            flags: settings.recordFlags, region: settings.region, reach: Reach(),
-            software: settings.software, capabilities: settings.capabilities,
-            cacheByteCount: settings.cacheByteCount)
+        let record = settings.firstRecord(keys, addresses: reachability.addresses)
         self.reachability = reachability
         self.keys = keys
         self.record = record
         self.settings = settings
         sessions = SessionCore(
             keys: keys, record: record, settings: settings.sessions, entropy: entropy, at: now)
-        kademlia = KademliaCore(
-            own: record, suite: settings.suite, puzzleBitCount: settings.puzzleBitCount,
-            settings: settings.kademlia, seed: random.next())
-        gossip = GossipCore(
-            keys: keys, record: record, settings: settings.gossip,
-            puzzleBitCount: settings.puzzleBitCount, initialSequence: settings.firstSequence,
-            seed: random.next())
+        kademlia = settings.kademliaCore(record, seed: random.next())
+        gossip = settings.gossipCore(keys, record, seed: random.next())
         hosting = Hosting(
             own: keys.id, domain: FailureDomain(of: record), settings: settings,
             seed: random.next(), at: now)
         pieceCore = PieceCore(suite: settings.suite, seed: random.next())
-        pipelines = PipelineCore(
-            keys: keys, record: record, puzzleBitCount: settings.puzzleBitCount,
-            firstNumber: settings.firstSequence, allowsPrefixCache: settings.allowsPrefixCache,
-            bufferByteLimit: settings.bufferByteLimit)
+        pipelines = settings.pipelineCore(keys, record)
         tasks = TaskCore(
             keys: keys, slotCount: settings.taskSlotCount, seed: settings.firstSequence)
         let isClient = settings.flags.contains(.transient)

@@ -30,6 +30,9 @@ public enum NodeEffect: Sendable {
     /// Persist proof that a node signed a wrong result.
     case keepEvidence(Evidence)
     case keepTaskEvidence(TaskEvidence)
+    /// Persist the tasks that the node keeps for batches, for `Node.restoreBacklogs`. They hold
+    /// prompts. No bytes mean that there are none.
+    case keepBacklogs([UInt8])
     /// Persist this member's renewed fleet certificate.
     case keepCertificate(Certificate)
     case keepRevocations(Revocations)

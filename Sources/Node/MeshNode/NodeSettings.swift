@@ -120,6 +120,9 @@ public struct NodeSettings: Sendable {
     /// The fleet or curator whose policies the node follows.
     public var policySigner: Fleet? { sessions.door?.fleet ?? curatedSwarm?.signer }
 
+    /// Whether the node generates the responses of other nodes' batches as tasks.
+    public var keepsBacklogs: Bool { generates && taskSlotCount > 0 }
+
     var capabilities: Capabilities {
         [
             .quantizedCache, .tentativeSteps, .tensorParallel, .stageTerms,
@@ -129,6 +132,7 @@ public struct NodeSettings: Sendable {
             restoresPrefixes ? .restoresPrefixes : [], hasSlowPrompts ? .slowPrompts : [],
             sessions.door?.members == nil ? [] : .keepsMemberList,
             circle.key == .fleet ? .wakeOnLAN : [], generates ? .generates : [],
+            keepsBacklogs ? .keepsBacklogs : [],
         ]
     }
 

@@ -11,7 +11,7 @@ enum LabPrediction {
         // An embedding is sent once per request: that of each letter, and of each response token.
         (model.cacheByteCount, model.embeddingByteCount) = (256, 8_192 * (26 + 20) / 120)
         var day = DaySettings(carCount: 12, seed: 1, model: model)
-        (day.isLab, day.chatLoad, day.batchServerCount, day.liarsPerMillion) = (true, 0, 1, 0)
+        (day.isLab, day.chatLoad, day.liarsPerMillion) = (true, 0, 0)
         (day.promptTokenCounts, day.responseTokenCounts) = (50..<150, 10..<30)
         (day.warmUp, day.length) = (.minutes(5), .minutes(10))
         day.tokenMicroseconds = promptMicroseconds..<promptMicroseconds + 1

@@ -210,9 +210,10 @@ public struct StageAccounts: Sendable {
 
     /// Books a task that this node has run for another.
     public mutating func addTask(
-        multiplyAddCount: UInt64, for client: NodeID, _ journal: inout Journal
+        multiplyAddCount: UInt64, tokenCount: Int = 0, for client: NodeID, _ journal: inout Journal
     ) {
         var tally = WorkTally()
+        tally.tokenCount = UInt64(tokenCount)
         (tally.requestCount, tally.milliunits) = (1, multiplyAddCount / 1_000_000)
         journal.add(tally)
         if !unsignedTasks.contains(client), unsignedTasks.count == Limits.tabCount {

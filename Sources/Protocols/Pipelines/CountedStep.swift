@@ -7,6 +7,15 @@ public struct CountedStep: Hashable, Sendable {
     /// Whether all its positions came from the prefix cache.
     public var isCached: Bool
     public var isReplay = false
+
+    /// The nominal steps of a whole response, whose last token takes none.
+    public static func nominal(promptCount: Int, tokenCount: Int, cachedCount: Int) -> [CountedStep]
+    {
+        var progress = GenerationProgress(position: promptCount + tokenCount - 1, isLast: true)
+        progress.figures.cachedCount = cachedCount
+        var steps = NominalSteps(givenCount: promptCount)
+        return steps.advance(by: progress)
+    }
 }
 
 /// Divides an order's work into steps by a fixed rule. Both sides therefore count the same work,
@@ -19,6 +28,8 @@ struct NominalSteps: Sendable {
     /// Where the next step starts, and its index.
     private(set) var position: Int
     private(set) var index: Int
+
+    init(givenCount: Int) { (self.givenCount, position, index) = (givenCount, 0, 0) }
 
     init(of order: GenerationOrder) {
         (givenCount, position, index) = (order.ids.count, order.position, order.index)

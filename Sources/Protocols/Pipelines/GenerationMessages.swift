@@ -24,6 +24,8 @@ public struct GenerationOrder: Hashable, Sendable {
     public var stopIDs: [Int]
     /// The sampling settings, which only the drivers read.
     public var sampling: [UInt8]
+    /// The tokens that will probably come next, to be verified as drafts. They are not on the wire.
+    public var expectedIDs: [Int] = []
 
     public init(
         _ request: RequestID, position: Int, ids: [Int], promptCount: Int, tokenLimit: Int,
@@ -144,29 +146,8 @@ struct GenerationReport: Hashable, Sendable {
     }
 }
 
-extension ByteReader {
-    fileprivate mutating func readTokens(limit: Int) throws(WireError) -> [Int] {
-        var tokens: [Int] = []
-        for _ in 0..<(try readCount(limit: limit)) {
-            tokens.append(try readCount(limit: Limits.vocabularyCount - 1))
-        }
-        return tokens
-    }
-}
-
-extension ByteWriter {
-    fileprivate mutating func write(tokens: [Int]) {
-        writeVarint(tokens.count)
-        for token in tokens { writeVarint(token) }
-    }
-}
-
 /// Limits on the orders to generate that a stage accepts.
 extension Limits {
-    /// The maximum number of stop tokens in an order.
-    static let stopTokenCount = 128
-    /// The maximum size of an order's sampling settings.
-    static let samplingByteCount = 8_192
     /// The most positions that a stage computes for an order without telling its entry.
     static let unreportedPositionCount = 1_024
 }

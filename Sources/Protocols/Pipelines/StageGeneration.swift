@@ -1,6 +1,6 @@
-internal import Identity
+public import Identity
 public import Primitives
-internal import Wire
+public import Wire
 
 /// A stage's state for its latest order.
 struct RunningOrder: Sendable {
@@ -119,6 +119,19 @@ extension StageServer {
         senders.update(id) { $0.skip(to: progress.position, index: order.nextStepIndex) }
         runNext(of: id, into: &outgoing)
         continueMigration(id, into: &outgoing)
+    }
+}
+
+extension StageOffer {
+    /// Describes a KV cache for all layers, on which a node gives its own driver orders.
+    public init(
+        forOrdersOf request: RequestID, model: ModelManifest, on own: NodeRecord, positionLimit: Int
+    ) {
+        self.init(
+            request: request, entryRecord: own, model: model.digest,
+            layers: LayerRange(0, model.layerCount), seat: 1, hiddenSize: model.hiddenSize,
+            positionLimit: positionLimit, previous: own.id, previousSeat: 0,
+            next: StageHop(record: nil, seat: 0), allowsPrefixCache: true)
     }
 }
 

@@ -57,4 +57,24 @@ struct Ballot: Sendable {
     var winner: BlobReference? {
         confirmed ?? (check == .none && !isDisputed ? votes.first?.receipt.result : nil)
     }
+
+    /// Reports which workers were right about a task and which were wrong, once that is known, and
+    /// returns the latter.
+    func judge(_ task: TaskBundle, wasConfirmed: Bool = false, _ out: inout TaskOutput) -> [NodeID]
+    {
+        guard votes.count > 1, let truth = confirmed else { return [] }
+        let untrusted = votes.filter { !$0.worker.isTrusted }
+        if !wasConfirmed {
+            out.counters.checked += 1
+            out.emit(.confirmed(untrusted.filter { $0.receipt.result == truth }.map(\.worker.id)))
+        }
+        let wrong = untrusted.filter { $0.receipt.result != truth }
+        for vote in wrong {
+            out.counters.wrongResults += 1
+            let evidence = TaskEvidence(
+                record: vote.worker.record, receipt: vote.receipt, task: task)
+            out.emit(.refuted(evidence))
+        }
+        return wrong.map(\.worker.id)
+    }
 }

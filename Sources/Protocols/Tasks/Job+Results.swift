@@ -62,25 +62,12 @@ extension Job {
         review(attempt.number, at: now, &out)
     }
 
-    /// Reports which workers were right about a task and which were wrong, once that is known.
     private mutating func judge(
         _ number: Int, wasConfirmed: Bool, at now: Instant, _ out: inout TaskOutput
     ) {
-        guard let task = tasks[number], task.ballot.votes.count > 1,
-            let truth = task.ballot.confirmed
-        else { return }
-        let untrusted = task.ballot.votes.filter { !$0.worker.isTrusted }
-        if !wasConfirmed {
-            out.counters.checked += 1
-            out.emit(.confirmed(untrusted.filter { $0.receipt.result == truth }.map(\.worker.id)))
-        }
-        for vote in untrusted where vote.receipt.result != truth {
-            out.counters.wrongResults += 1
-            out.emit(
-                .refuted(
-                    TaskEvidence(
-                        record: vote.worker.record, receipt: vote.receipt, task: task.bundle)))
-            expel(vote.worker.id, at: now, &out)
+        guard let task = tasks[number] else { return }
+        for liar in task.ballot.judge(task.bundle, wasConfirmed: wasConfirmed, &out) {
+            expel(liar, at: now, &out)
         }
     }
 

@@ -27,4 +27,10 @@ public enum TaskRefusal: UInt8, Sendable, CaseIterable {
     case busy = 4
     /// The client has to ask again whether the node runs the task's program.
     case notAsked = 5
+
+    /// Decodes the reason for refusing a task. A code from a newer node counts as `unsupported`.
+    init?(code: UInt8) {
+        guard code != 0 else { return nil }
+        self = TaskRefusal(rawValue: code) ?? .unsupported
+    }
 }

@@ -31,6 +31,9 @@ public struct TaskCore: Sendable {
     private let keys: NodeKeys
     private var worker: TaskWorker
     private var jobs = OrderedTable<JobID, Job>()
+    /// The generation tasks that this node keeps for others, and those that it has handed out.
+    public var backlogs: BacklogWorker
+    public var backlogJobs = BacklogJobs()
     private var nextJobNumber: UInt32
 
     /// - Parameters:
@@ -39,11 +42,15 @@ public struct TaskCore: Sendable {
     public init(keys: NodeKeys, slotCount: Int, seed: UInt64) {
         self.keys = keys
         worker = TaskWorker(keys: keys, slotCount: slotCount)
+        backlogs = BacklogWorker(keys: keys)
         nextJobNumber = UInt32(truncatingIfNeeded: seed)
     }
 
     public var nextDeadline: Instant {
-        jobs.values.reduce(worker.nextDeadline) { min($0, $1.nextDeadline) }
+        let own = jobs.values.reduce(worker.nextDeadline) { min($0, $1.nextDeadline) }
+        return backlogJobs.table.values.reduce(min(own, backlogs.nextDeadline)) {
+            min($0, $1.nextDeadline)
+        }
     }
 
     public mutating func fire(at now: Instant) {
@@ -51,6 +58,14 @@ public struct TaskCore: Sendable {
         for id in jobs.keys {
             jobs.update(id) { if $0.nextDeadline <= now { $0.fire(at: now, &output) } }
         }
+        backlogs.fire(at: now, &output)
+        backlogJobs.forEach { if $0.nextDeadline <= now { $0.fire(at: now, &output) } }
+    }
+
+    /// Handles a client's changes to its backlog, or a fill that could not be decoded.
+    public mutating func receive(_ fill: BacklogFill?, from peer: TaskPeer, at now: Instant) {
+        guard let fill else { return output.counters.malformed += 1 }
+        backlogs.receive(fill, from: peer.party, refusal: peer.refusal, at: now, &output)
     }
 
     /// Handles a task message from a peer.
@@ -59,6 +74,11 @@ public struct TaskCore: Sendable {
     public mutating func receive(
         _ bytes: [UInt8], from peer: TaskPeer, check: () -> TaskCheck, at now: Instant
     ) {
+        if let status = try? BacklogStatus(decoding: bytes) {
+            return backlogJobs.forEach { [suite = keys.suite] in
+                $0.receive(status, from: peer.profile, suite: suite, check: check, at: now, &output)
+            }
+        }
         guard let message = try? TaskMessage(decoding: bytes) else {
             output.counters.malformed += 1
             return
@@ -169,6 +189,8 @@ public struct TaskCore: Sendable {
     /// Drops the tasks of a peer whose session has ended, and moves this node's tasks off it.
     public mutating func peerLost(_ peer: NodeID, at now: Instant) {
         worker.peerLost(peer, at: now, &output)
+        backlogs.peerLost(peer)
+        backlogJobs.forEach { $0.peerLost(peer, at: now) }
         for id in jobs.keys {
             jobs.update(id) { job in
                 guard job.workers[peer] != nil else { return }
@@ -218,6 +240,20 @@ public struct TaskCore: Sendable {
         worker.dismiss(where: isUnwanted, &output)
     }
 
+    /// Stops and resumes backlogs, and tells their clients.
+    ///
+    /// - Parameter refusals: Why the node would not now work for each of the backlogs' `purposes`.
+    public mutating func setBacklogRefusals(_ refusals: [TaskRefusal?], at now: Instant) {
+        backlogs.setRefusals(refusals, at: now, &output)
+    }
+
+    /// Signs the response of a backlog's task, or gives the task up if there is none.
+    public mutating func end(
+        _ started: StartedGeneration, tokens: [Int]?, cachedCount: Int = 0, at now: Instant
+    ) {
+        backlogs.end(started, tokens: tokens, cachedCount: cachedCount, at: now, &output)
+    }
+
     // MARK: as a client
 
     /// Starts a job, which has neither tasks nor workers yet. Returns nil if too many are open.
@@ -229,9 +265,7 @@ public struct TaskCore: Sendable {
         _ program: TaskProgram, publisher: NodeKeys?, customer: CustomerID = .owner,
         patience: Interval, at now: Instant
     ) -> JobID? {
-        guard jobs.count < Limits.jobCount else { return nil }
-        let id = JobID(number: nextJobNumber)
-        nextJobNumber &+= 1
+        guard let id = newJobID() else { return nil }
         jobs[id] = Job(
             program: program, customer: customer,
             signature: publisher.map { ProgramSignature(of: program, for: keys.id, by: $0) },
@@ -240,8 +274,24 @@ public struct TaskCore: Sendable {
         return id
     }
 
+    /// Starts a job of generation tasks. Returns nil if too many jobs are open.
+    public mutating func openJob(_ terms: BacklogTerms, at now: Instant) -> JobID? {
+        guard let id = newJobID() else { return nil }
+        backlogJobs.table[id] = BacklogJob(terms, at: now)
+        return id
+    }
+
+    private mutating func newJobID() -> JobID? {
+        guard jobs.count + backlogJobs.table.count < Limits.jobCount else { return nil }
+        defer { nextJobNumber &+= 1 }
+        return JobID(number: nextJobNumber)
+    }
+
     /// Cancels a job's unfinished tasks and forgets it.
     public mutating func closeJob(_ id: JobID) {
+        if let job = backlogJobs.table.remove(id) {
+            for worker in job.workers { job.release(worker, &output) }
+        }
         guard let job = jobs.remove(id) else { return }
         for (ticket, attempt) in zip(job.attempts.keys, job.attempts.values).reversed() {
             output.send(.closeTask(ticket: ticket), to: attempt.worker)
@@ -265,11 +315,13 @@ public struct TaskCore: Sendable {
     public mutating func takeNewReaders(of id: JobID) -> [NodeID] {
         var readers: [NodeID] = []
         jobs.update(id) { swap(&readers, &$0.workers.newReaders) }
+        backlogJobs.table.update(id) { swap(&readers, &$0.newReaders) }
         return readers
     }
 
     /// Removes a banned worker from all jobs, together with its results that are still open.
     public mutating func expel(_ peer: NodeID, at now: Instant) {
+        backlogJobs.forEach { $0.expel(peer, at: now, &output) }
         for id in jobs.keys {
             jobs.update(id) { job in
                 guard let known = job.workers[peer], known.restsUntil != .never else { return }
@@ -282,16 +334,20 @@ public struct TaskCore: Sendable {
     public func demand(of id: JobID) -> Int { jobs[id]?.demand ?? 0 }
 
     /// How many more nodes a job should ask to run its tasks.
-    public func wantedWorkerCount(of id: JobID) -> Int { jobs[id]?.wantedWorkerCount ?? 0 }
+    public func wantedWorkerCount(of id: JobID) -> Int {
+        jobs[id]?.wantedWorkerCount ?? backlogJobs.table[id]?.wantedWorkerCount ?? 0
+    }
 
     /// Whether a node is unknown to a job, or has been left alone for long enough to be asked
     /// again.
     public func mayAsk(_ node: NodeID, for id: JobID, at now: Instant) -> Bool {
-        jobs[id]?.workers.mayAsk(node, at: now) ?? false
+        jobs[id]?.workers.mayAsk(node, at: now) ?? backlogJobs.table[id]?.mayAsk(node, at: now)
+            ?? false
     }
 
     /// Asks a node whether it would run a job's tasks.
     public mutating func ask(_ profile: WorkerProfile, for id: JobID, at now: Instant) {
         jobs.update(id) { $0.ask(profile, at: now, &output) }
+        backlogJobs.table.update(id) { $0.ask(profile, at: now, &output) }
     }
 }

@@ -51,6 +51,14 @@ public enum TaskEvent: Sendable {
     case worked(UInt64, client: NodeID)
     /// A worker has computed or confirmed the result that a job has taken, at this cost.
     case earned(UInt64, worker: NodeID, customer: CustomerID)
+    /// The next message goes to a worker that has been silent, and that has this record.
+    case sought(NodeRecord)
+    /// This node has generated a response for another.
+    case generated(GenerationWork, client: NodeID)
+    /// A worker has generated a response for one of this node's jobs.
+    case received(GenerationWork, worker: NodeID, customer: CustomerID)
+    /// It is time to save this node's backlogs.
+    case backlogsChanged
     /// These workers' results for a task were confirmed by an independent worker.
     case confirmed([NodeID])
     /// A worker signed a result that other workers have refuted.

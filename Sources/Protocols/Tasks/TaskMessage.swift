@@ -104,7 +104,7 @@ public enum TaskMessage: Hashable, Sendable {
             self = .askWorker(program, reader.isAtEnd ? nil : try ProgramSignature(from: &reader))
         case .workerStatus:
             self = .workerStatus(
-                try TaskProgram(from: &reader), refusal: Self.refusal(try reader.readUInt8()),
+                try TaskProgram(from: &reader), refusal: TaskRefusal(code: try reader.readUInt8()),
                 slotCount: try reader.readCount(limit: Limits.taskSlotCount))
         case .offerTask:
             self = .offerTask(ticket: try reader.readUInt64(), try TaskDescription(from: &reader))
@@ -143,14 +143,11 @@ public enum TaskMessage: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// Decodes the reason for refusing a task. A code from a newer node counts as `unsupported`.
-    private static func refusal(_ code: UInt8) -> TaskRefusal? {
-        code == 0 ? nil : TaskRefusal(rawValue: code) ?? .unsupported
-    }
-
     private static func readStatus(_ reader: inout ByteReader) throws(WireError) -> Status {
         let code = try reader.readUInt8()
-        guard code == gaveUpCode else { return refusal(code).map(Status.refused) ?? .held }
+        guard code == gaveUpCode else {
+            return TaskRefusal(code: code).map(Status.refused) ?? .held
+        }
         // The text ends up on a terminal, so only printable ASCII is kept.
         let text = try reader.readBlob(limit: Limits.taskReasonByteCount)
         return .gaveUp(String(decoding: text.map { 32...126 ~= $0 ? $0 : 63 }, as: UTF8.self))

@@ -76,6 +76,7 @@ extension MessageKind {
         case .inventories, .deleteModel, .setPause: 1_000 + byteCount / 100
         case .offerTask, .modelRecords: 30 + byteCount / 500
         case .askTask: 5
+        case .fillBacklog: 30 + byteCount / 200
         case .askActivity, .activity: 100
         // Only a household reads it, and a revocation must not be dropped.
         case .memberList: nil
@@ -92,8 +93,7 @@ extension MessageKind {
             .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
             .askBlob, .blobPart, .sharesBlobs, .blobProgress, .rowsCached, .helpGranted,
             .helpDeclined, .tagRows, .prefixRestored, .blocksHeld, .blockPart, .generate,
-            .generated,
-            .halt:
+            .generated, .halt, .backlogStatus:
             nil
         }
     }

@@ -61,7 +61,8 @@ extension NodeEffect {
         case .event(let event): event.traceText
         case .removePiece, .keepReputation, .keepEvidence, .keepTaskEvidence, .keepCertificate,
             .keepRevocations, .keepMembers, .policy, .deleteModel, .setPause, .findOwnerModel,
-            .checkDeposit, .discardDeposit, .readVouchers, .blocks, .stage, .task, .group:
+            .checkDeposit, .discardDeposit, .readVouchers, .blocks, .stage, .task, .group,
+            .keepBacklogs:
             "\(self)"
         }
     }

@@ -31,7 +31,7 @@ package final class BatchMetrics: Sendable {
 
     package func write(to text: inout MetricsText, at now: Instant) {
         let state = state.withLock { $0 }
-        let backlog = state.running.values.reduce(0) {
+        let remaining = state.running.values.reduce(0) {
             $0 + $1.taskCount - $1.doneCount - $1.failedCount
         }
         let rate = state.running.values.reduce(0) { $0 + ($1.rate(at: now) ?? 0) }
@@ -46,12 +46,13 @@ package final class BatchMetrics: Sendable {
                 .init(Double($1), [.init("result", $0)])
             })
         text.add(
-            "batch_backlog_requests", .gauge, "Requests of running batches without a result.",
-            [.init(Double(backlog))])
+            "batch_remaining_requests", .gauge, "Requests of running batches without a result.",
+            [.init(Double(remaining))])
         // Before the first result, there is no estimate.
         text.add(
             "batch_remaining_seconds", .gauge,
-            "The time that the backlog takes at the recent rate.",
-            backlog == 0 ? [.init(0)] : rate > 0 ? [.init((Double(backlog) / rate).rounded())] : [])
+            "The time that those take at the recent rate.",
+            remaining == 0
+                ? [.init(0)] : rate > 0 ? [.init((Double(remaining) / rate).rounded())] : [])
     }
 }

@@ -8,6 +8,7 @@ struct BatchAnswer {
     let isAlone: Bool
     /// Whether a response ended early, for lack of KV cache or of quota.
     private(set) var isCutShort = false
+    let answerCount: Int
     private let tokenLimit: Int
     private var writer: any AnswerWriter
     private var openCount: Int
@@ -15,7 +16,8 @@ struct BatchAnswer {
     init(_ item: BatchItem, _ asked: AnswerRequest, _ writer: any AnswerWriter, isAlone: Bool) {
         (self.item, self.writer, self.isAlone) = (item, writer, isAlone)
         tokenLimit = asked.maximumTokenCount ?? .max
-        openCount = asked.prompts.count * asked.answerCount
+        answerCount = asked.prompts.count * asked.answerCount
+        openCount = answerCount
     }
 
     /// Handles an event. Returns the HTTP body once all responses are complete.

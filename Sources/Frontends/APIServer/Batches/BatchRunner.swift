@@ -35,8 +35,13 @@ public final class BatchRunner {
     private var table: JoinedTable
     private var readCount = 0
     private var sequences: BatchSequences
-    private let events: Mailbox<(id: ClientRequestID, event: AnswerEvent)>
+    /// A nil event means that the request has gone to a worker's backlog.
+    private let events: Mailbox<(id: ClientRequestID, event: AnswerEvent?)>
     private var running: [ClientRequestID: BatchAnswer] = [:]
+    /// The running requests that are in backlogs. The workers decide how many those are.
+    private var delegated: Set<ClientRequestID> = []
+    /// The model under which the metrics count each of those, until its first event.
+    private var counted: [ClientRequestID: String] = [:]
     private var repeated: ArraySlice<BatchItem> = []
     private var outcomes: [Outcome] = []
     private var backoff = BatchBackoff(at: SystemClock.now())
@@ -68,21 +73,24 @@ public final class BatchRunner {
     /// Starts more requests, waits briefly, and returns the results that have arrived.
     public func turn() throws -> [Outcome] {
         let deadline = SystemClock.now() + Limits.batchTurnTime
-        while running.count < window, sequences.hasRoom, !backoff.lasts(at: SystemClock.now()),
+        while hasRoom, sequences.hasRoom, !backoff.lasts(at: SystemClock.now()),
             SystemClock.now() < deadline, let item = try repeated.popFirst() ?? nextItem()
         {
             ask(item)
         }
         if sequences.isEmpty, outcomes.isEmpty { client.rest() }
         for (item, reply) in sequences.take(within: TaskPools.pollInterval) { end(item, reply) }
-        for (id, event) in events.takeAll() { take(event, of: id) }
+        for (id, event) in events.takeAll() where running[id] != nil {
+            if let event { take(event, of: id) } else { noteDelegation(of: id) }
+        }
         return exchange(&outcomes, with: [])
     }
 
     /// Cancels the requests that are under way. They are not charged.
     public func close() {
+        client.service.cancel(Array(running.keys))
         for id in running.keys {
-            client.service.cancel(id)
+            noteReturn(of: id)
             metrics?.update { $0.closed(id, at: $1) }
         }
         for item in running.values.map(\.item) + sequences.close() + outcomes.map(\.item) {
@@ -94,6 +102,11 @@ public final class BatchRunner {
 
     private var window: Int {
         min(atOnce ?? Limits.batchRequestsPerChain * max(1, chainCount), share, Int(room))
+    }
+
+    private var hasRoom: Bool {
+        let isLimited = atOnce != nil || Int(room) < Limits.batchAtOnceCount
+        return running.count - (isLimited ? 0 : delegated.count) < window
     }
 
     private func nextItem() throws -> BatchItem? {
@@ -128,10 +141,11 @@ public final class BatchRunner {
                 running[id] = BatchAnswer(item, asked, writer, isAlone: window == 1)
                 let count = asked.prompts.count * asked.answerCount
                 metrics?.update { $0.asked(id, answerCount: count, isTimed: false, at: $1) }
-                client.service.ask(asked, id: id, account: client.principal.account(item.meter)) {
-                    [events] update in
-                    events.require((id, update.mapFailure { GatewayError($0) }))
-                }
+                client.service.ask(
+                    asked, id: id, account: client.principal.account(item.meter),
+                    onDelegation: { [events] in events.require((id, nil)) },
+                    onUpdate: { [events] in events.require((id, $0.mapFailure { GatewayError($0) }))
+                    })
             case .sequence(let call):
                 // The vectors or scores of two versions could not be compared.
                 let reply = try sequences.add(
@@ -145,15 +159,39 @@ public final class BatchRunner {
 
     // MARK: results
 
+    private func noteDelegation(of id: ClientRequestID) {
+        delegated.insert(id)
+        guard let metrics, let answer = running[id], let name = target(of: answer.item)?.model,
+            case .success(let model) = models[name]
+        else { return }
+        counted[id] = model.name
+        metrics.update { [count = answer.answerCount] all, _ in
+            all.delegated(id, answerCount: count, model: model.name)
+        }
+    }
+
+    private func noteReturn(of id: ClientRequestID) {
+        guard let model = counted.removeValue(forKey: id), let count = running[id]?.answerCount
+        else { return }
+        metrics?.update { $0.returned(id, answerCount: count, model: model, at: $1) }
+    }
+
     private func take(_ event: AnswerEvent, of id: ClientRequestID) {
+        noteReturn(of: id)
         metrics?.update { $0.note(event, of: id, at: $1) }
-        defer { if running[id] == nil { metrics?.update { $0.closed(id, at: $1) } } }
+        defer {
+            if running[id] == nil {
+                delegated.remove(id)
+                metrics?.update { $0.closed(id, at: $1) }
+            }
+        }
         switch event {
         case .notice(let text): return client.noteOccasionally(text)
         case .failed(let error):
             if let answer = running.removeValue(forKey: id) { end(answer.item, .failure(error)) }
             return
-        case .ended(_, let end): chains = chains.suffix(Limits.batchAtOnceCount) + [end.computers]
+        case .ended(_, let end) where !end.computers.isEmpty:
+            chains = chains.suffix(Limits.batchAtOnceCount) + [end.computers]
         default: break
         }
         guard let body = running[id]?.add(event), let answer = running.removeValue(forKey: id)

@@ -12,9 +12,8 @@ extension Limits {
     public static let batchRetryTimeout = Interval.minutes(24 * 60)
     /// The longest backoff, in seconds, before a batch retries its requests.
     static let batchRestSeconds = 60
-    /// The most requests that a batch runs at once, and by default on each chain.
+    /// The most requests that a batch runs at once on chains.
     public static let batchAtOnceCount = backgroundRequestCount
-    static let batchRequestsPerChain = 16
     /// The embedding models and rerankers whose requests a batch cuts into tasks. It computes the
     /// requests for any others one at a time.
     static let batchSpreadModelCount = 4

@@ -42,6 +42,9 @@ final class UsageMeter: RequestAccount {
     var customerID: CustomerID { customer.id }
     var hasOwnModels: Bool { !customer.models.isEmpty }
     var refusal: any Error { customer.refusal }
+    var remainingTokenCount: Int? {
+        registry.state.withLock { $0.quotas.rest(of: customer.id, on: .ofQuotas)?.tokenCount }
+    }
 
     func checkAccess(to model: ModelTraits) throws(GatewayError) {
         try customer.check(model: model.name, digest: model.digest)

@@ -20,7 +20,7 @@ enum BatchCommand: Command {
                 .init(.dryRun, .flag, "check the requests and their models, and stop"), .detach,
                 .init(
                     .atOnce, .value("N"),
-                    "number of concurrent requests (default: 16 for each chain of nodes)"),
+                    "number of concurrent requests (default: as many as the nodes can use)"),
                 .init(.model, .value("NAME"), "use this model for every request of its kind"),
                 .init(.twice, .flag, "the same as --check twice"),
             ], ServiceOptions.all.filter { $0.name != .model }, [.imageTokens]),
@@ -51,7 +51,8 @@ enum BatchCommand: Command {
             paths: settings.operands, excluding: [path, output.outdatedPath])
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
-        let answering = try ServiceOptions.answering(settings, as: identity)
+        var answering = try ServiceOptions.answering(settings, as: identity)
+        answering.runBatches(as: "batch \(Files.realPath(path))")
         let plan = try BatchPlan(input, replacement: BatchModelName(chosenIn: answering))
         try preview(plan, named: settings.operands.count == 1 ? settings.operands[0] : "The input")
         let service = try AnswerService(answering)

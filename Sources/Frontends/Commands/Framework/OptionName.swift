@@ -137,6 +137,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case onBattery = "on-battery"
     case onMetered = "on-metered"
     case origin
+    case outage
     case output
     case owner
     case pace

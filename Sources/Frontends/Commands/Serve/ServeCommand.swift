@@ -75,6 +75,7 @@ enum ServeCommand: Command {
         var gateway = GatewaySettings(
             listen: listen, service: try ServiceOptions.answering(settings, as: identity),
             customers: customers, data: data)
+        gateway.service.runBatches(as: "serve \(listen)")
         gateway.access = AccessRules(
             hosts: settings.list(.host), origins: settings.list(.origin), key: key)
         gateway.isInstalled = data.path == Installation.path

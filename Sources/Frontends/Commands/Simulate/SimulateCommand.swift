@@ -43,6 +43,9 @@ enum SimulateCommand: Command {
         if settings.string(.load) != nil, settings.string(.rush) == nil {
             throw UsageError("--load needs --cars or --rush.")
         }
+        for name in [OptionName.rate, .tokens, .outage] where settings.typedNames.contains(name) {
+            throw UsageError("--\(name) needs --cars.")
+        }
         if settings.string(.like) != nil { return try SimulateHomeCommand.run(settings) }
         if let count = try settings.integer(.rush, in: 2...100_000) {
             return try SimulateRushCommand.run(settings, completeCount: count)

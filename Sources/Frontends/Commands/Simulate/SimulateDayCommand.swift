@@ -14,6 +14,11 @@ enum SimulateDayCommand {
             .load, .value("PERCENT"),
             "demand as a share of the capacity: with --cars, of chats in place of batches; with "
                 + "--rush, in place of 50"),
+        .init(.rate, .value("N"), "with --cars, the tokens per second of the mean car"),
+        .init(
+            .tokens, .value("P+R"),
+            "with --cars, the mean tokens of a prompt and of a response (default: 500+100)"),
+        .init(.outage, .value("MINUTES"), "with --cars, cut the batch's gateway off at the start"),
     ]
 
     private static var names: String {
@@ -28,7 +33,8 @@ enum SimulateDayCommand {
         guard let hours = Hours(text) else {
             throw UsageError("--cars takes hours such as 07:00-07:30 or 0-24, not '\(text)'.")
         }
-        let used: [OptionName] = [.cars, .load, .like, .nodes, .seed, .seeds, .config, .json]
+        let used: [OptionName] =
+            options.map(\.name) + [.like, .nodes, .seed, .seeds, .config, .json]
         let unused = settings.typedNames.subtracting(used)
         if let option = settings.command.options.first(where: { unused.contains($0.name) }) {
             throw UsageError("--\(option.name) can't be combined with --cars.")
@@ -47,11 +53,13 @@ enum SimulateDayCommand {
             var day = DaySettings(carCount: count, seed: first &+ UInt64(offset), model: model)
             day.start = .minutes(hours.start)
             day.length = .minutes((hours.end - hours.start + 1_439) % 1_440 + 1)
-            if let load = try load(settings) { (day.chatLoad, day.batchServerCount) = (load, 0) }
+            try addAssumptions(of: settings, to: &day)
             if !settings.wantsJSON {
                 Console.line(
                     "bored simulate --cars \(hours) --nodes \(count) --like \(name) "
-                        + (settings.string(.load).map { "--load \($0) " } ?? "")
+                        + options.dropFirst().compactMap { option in
+                            settings.string(option.name).map { "--\(option.name) \($0) " }
+                        }.joined()
                         + "--seed \(day.seed)")
             }
             let report = FleetDay(day).run { time in
@@ -69,6 +77,25 @@ enum SimulateDayCommand {
             if report.violationCount > 0 { exitCode = 3 }
         }
         return exitCode
+    }
+
+    private static func addAssumptions(of settings: Settings, to day: inout DaySettings) throws {
+        if let load = try load(settings) { (day.chatLoad, day.hasBatch) = (load, false) }
+        if let rate = try settings.number(.rate, in: 1...2_000) {
+            day.setSpeed(tokensPerSecond: rate)
+        }
+        day.outage = .minutes(try settings.integer(.outage, in: 0...1_440) ?? 0)
+        // The cars need a while to learn how many requests make an hour.
+        if day.outage > .zero { day.warmUp = .minutes(40) }
+        guard let text = settings.string(.tokens) else { return }
+        let counts = text.split(separator: "+", omittingEmptySubsequences: false).map {
+            Int($0) ?? 0
+        }
+        guard counts.count == 2, counts.allSatisfy((1...8_000).contains) else {
+            throw UsageError(
+                "--tokens takes two counts up to 8000, such as 500+100, not '\(text)'.")
+        }
+        day.setTokenCounts(prompt: counts[0], response: counts[1])
     }
 
     /// The share of the delivered tokens that belongs to unfinished requests.
@@ -97,13 +124,24 @@ enum SimulateDayCommand {
             size(UInt64(counts.percentile(percent) ?? 0))
         }
         let total = report.total
-        let parked = DayReport.Use.idle.reduce(total[.withheld]) { $0 + total[$1] }
+        let (parked, seconds) = (total.parkedCount, day.length.seconds)
+        let gateway = [
+            "the gateway: \(decimal(Double(report.gatewayByteCount) / seconds / 125_000, 1)) Mbit/s"
+                + (day.model.shareCount > 1
+                    ? ""
+                    : ", and \(decimal(100 * report.gatewayTime.seconds / seconds, 0))% of a core")
+        ]
         return [
-            "\(decimal(total[.delivered] / day.length.seconds, 0)) tokens/s delivered, "
-                + "which is \(share(.delivered)) of the idle compute",
+            "\(decimal(total[.delivered] / seconds, 0)) tokens/s delivered, which is "
+                + "\(share(.delivered)) of the idle compute and "
+                + "\(decimal(100 * total[.delivered] / parked, 1))% of the parked",
+            "finished responses: \(decimal(Double(report.promptTokenCount) / seconds, 0)) prompt "
+                + "and \(decimal(Double(report.generatedTokenCount) / seconds, 0)) generated "
+                + "tokens/s, which is \(decimal(100 * report.finishedShare, 1))% of the idle "
+                + "compute",
             "the rest: small batches \(share(.smallBatches)), checks \(share(.checks)), lost work "
                 + "\(share(.repeated)), unused \(share(.unused))",
-            "owners' limits withhold \(decimal(100 * total[.withheld] / max(1, parked), 1))% of "
+            "owners' limits withhold \(decimal(100 * total[.withheld] / parked, 1))% of "
                 + "the parked cars' compute, which is not counted as idle",
             "requests: \(report.completedCount) correct, \(report.wrongCount) falsified and not "
                 + "caught, \(report.failedCount) failed, \(report.refusedCount) refused, "
@@ -120,7 +158,7 @@ enum SimulateDayCommand {
                 + "\(decimal(report.wattHours.last ?? 0, 1)) Wh",
             "departures: \(report.departureCount); cars beyond an owner's limit: "
                 + "\(report.violationCount)",
-        ]
+        ] + (day.hasBatch ? gateway : [])
     }
 
     private static func json(_ report: DayReport, of day: DaySettings) -> JSONLine {
@@ -136,7 +174,13 @@ enum SimulateDayCommand {
         line.add("startSeconds", day.start.seconds)
         line.add("virtualSeconds", day.length.seconds)
         line.add("deliveredShare", report.total.shareOfIdle(.delivered))
+        line.add("parkedShare", report.total[.delivered] / report.total.parkedCount)
+        line.add("finishedShare", report.finishedShare)
+        line.add("gatewaySeconds", report.gatewayTime.seconds)
         for (name, count) in [
+            ("promptTokens", report.promptTokenCount),
+            ("generatedTokens", report.generatedTokenCount),
+            ("gatewayBytes", report.gatewayByteCount),
             ("promptsFinished", report.completedCount), ("promptsWrong", report.wrongCount),
             ("promptsFailed", report.failedCount), ("promptsRefused", report.refusedCount),
             ("promptsHung", report.stalledCount), ("departures", report.departureCount),

@@ -423,6 +423,15 @@ extension Generation {
         return (matcher?.allowedCount(of: drafts) ?? drafts.count) == drafts.count
     }
 
+    /// Has the next step verify tokens that very likely come next, whatever that costs.
+    public mutating func expect(_ expected: ArraySlice<Int>) {
+        guard issueTimes.isEmpty, issuedCount == ids.count - 1, issuedCount >= promptCount else {
+            return
+        }
+        speculation.insist(
+            on: Array(expected.prefix(max(0, draftRoom)).prefix { $0 < vocabularySize }))
+    }
+
     /// Runs a drafter on the calling thread for as long as that is worthwhile.
     public mutating func draft(with drafting: Drafting) {
         var start = drafting.now()

@@ -38,6 +38,8 @@ struct Speculation: Sendable {
     /// The drafts that follow the confirmed tokens. The first `sentCount` are in flight.
     private var drafts: [(id: Int, confidence: Double)] = []
     private(set) var sentCount = 0
+    /// Whether the next step has all the drafts, whatever they cost.
+    private var isInsisting = false
     /// The number of drafts that were sent, and how many of them were accepted.
     private(set) var draftedCount = 0
     private(set) var acceptedCount = 0
@@ -140,6 +142,12 @@ struct Speculation: Sendable {
         question?.isCurrent = false
     }
 
+    /// Makes some tokens the drafts of the next step. No step may be in flight.
+    mutating func insist(on ids: [Int]) {
+        discard()
+        (drafts, isInsisting) = (ids.map { ($0, 1) }, true)
+    }
+
     private func wantsDraft(_ hasStepsInFlight: Bool) -> Bool {
         guard costs.areKnown else { return conditions.isRemote && drafts.count < 4 }
         guard conditions.isRemote || !hasStepsInFlight else { return false }
@@ -172,7 +180,8 @@ struct Speculation: Sendable {
         if let since = heldSince.take(), !isDraftingCharged {
             credit -= Double(now.since(since).microseconds)
         }
-        let count = stepCount(isTentative: false)
+        let count =
+            exchange(&isInsisting, with: false) ? drafts.count : stepCount(isTentative: false)
         guard !waits(withDraftCount: count, at: now) else {
             heldSince = now
             return nil

@@ -76,3 +76,10 @@ struct Stocktaking: Sendable {
         return true
     }
 }
+
+extension Inventory {
+    /// What deletes this computer's present copy of a model, or nil if it has none.
+    func deletion(of model: Digest) -> Deletion? {
+        copy(of: model).map { Deletion(of: model, on: node, stamp: $0.stamp) }
+    }
+}

@@ -1,3 +1,4 @@
+internal import Sessions
 package import Identity
 package import Primitives
 internal import Reachability
@@ -44,5 +45,15 @@ package struct DirectPeer: Sendable {
     func introduction(number: UInt32, wasAsked: Bool) -> ChannelMessage {
         .channelOpened(
             ChannelEnd(wasAsked: wasAsked, number: number, address: address, record: record))
+    }
+}
+
+extension SessionCore {
+    func directPeers(gossipLinks: [NodeID]) -> [DirectPeer] {
+        establishedPeers.compactMap { id in
+            var peer = directPeer(id)
+            peer?.isGossipLink = gossipLinks.contains(id)
+            return peer
+        }
     }
 }

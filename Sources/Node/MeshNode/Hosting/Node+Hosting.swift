@@ -116,7 +116,7 @@ extension Node {
         HostingFacts(
             now: now, authority: authority, duties: duties, circle: circle.models,
             updates: upkeep.firstLayers, inventories: stock.table, sources: pieceSources(at: now),
-            requests: router.all, stages: pipelines.server.stages)
+            requests: router.all, stages: pipelines.server.stages + backlogRunner.stages)
     }
 
     /// Lets `Hosting` make a decision, and carries it out.
@@ -140,6 +140,7 @@ extension Node {
             stopLeading(model)
             emit(.unload(model: model))
         case .endStages(let model, let kept):
+            backlogRunner.isDue = true
             for stage in pipelines.server.stages
             where hosting.aliases.resolve(stage.model) == model
                 && kept?.contains(stage.layers) != true

@@ -1,6 +1,7 @@
 internal import Identity
 public import Primitives
 internal import Tasks
+internal import Wire
 
 /// The nodes that may run a job's tasks.
 public struct WorkerScope: Sendable {
@@ -10,15 +11,24 @@ public struct WorkerScope: Sendable {
     public var peers: [NodeID]?
     /// A peer that gets none of a job's tasks, because it shares the client's cores.
     public var excluded: NodeID?
+    /// The model of a job of generation tasks, all of whose layers a worker must have loaded.
+    private var model: Digest?
 
     public init(includesSelf: Bool, peers: [NodeID]? = nil) {
         self.includesSelf = includesSelf
         self.peers = peers
     }
 
-    /// Whether a peer runs tasks, and may see this job's.
-    func admits(_ peer: NodeRecord) -> Bool {
-        peer.flags.contains(.runsTasks) && peers?.contains(peer.id) != false && peer.id != excluded
+    init(holdersOf model: Digest, among peers: [NodeID]?) {
+        (includesSelf, self.peers, self.model) = (false, peers, model)
+    }
+
+    /// Whether a peer runs such tasks, and may see this job's.
+    func admits(_ peer: NodeRecord, in state: NodeState) -> Bool {
+        guard peers?.contains(peer.id) != false, peer.id != excluded else { return false }
+        guard let model else { return peer.flags.contains(.runsTasks) }
+        return peer.capabilities.contains(.keepsBacklogs)
+            && state.holding(of: model)?.isWhole == true
     }
 }
 

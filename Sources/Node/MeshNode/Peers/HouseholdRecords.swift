@@ -1,3 +1,4 @@
+internal import Kademlia
 import Circle
 import Identity
 import Primitives
@@ -39,5 +40,14 @@ struct HouseholdRecords: Sendable {
         return all.filter { !present.contains($0.id) }.flatMap { record in
             record.addresses.filter { $0.isIPv4 && $0.isPrivate && !$0.isLoopback }.prefix(2)
         }
+    }
+}
+
+extension HouseholdRecords {
+    /// The nodes through which to rejoin: the household's, and then some of the DHT's.
+    func seeds(filledFrom kademlia: borrowing KademliaCore) -> [NodeRecord] {
+        let members = all
+        let others = kademlia.seeds(count: Limits.seedCount - members.count)
+        return members + others.filter { seed in !members.contains { $0.id == seed.id } }
     }
 }

@@ -1,3 +1,5 @@
+internal import Sessions
+internal import Gossip
 package import Identity
 package import Primitives
 package import Wire
@@ -29,5 +31,19 @@ package struct PeerProfile: Sendable {
         self.id = id
         self.record = record
         party = Party(id)
+    }
+}
+
+extension PeerProfile {
+    init(
+        _ id: NodeID, record: NodeRecord?, _ gossip: borrowing GossipCore,
+        _ sessions: borrowing SessionCore
+    ) {
+        self.init(id, record: record)
+        let known = gossip.known[id]
+        (coordinate, gossipHeardAt) = (known?.signed.state.coordinate, known?.heardAt)
+        sessionHeardAt = sessions.path(to: id)?.heardAt
+        measuredRoundTrip = sessions.roundTrip(to: id)
+        minimumRoundTrip = sessions.minimumRoundTrip(to: id)
     }
 }

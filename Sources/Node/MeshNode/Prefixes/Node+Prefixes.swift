@@ -3,6 +3,7 @@ internal import Identity
 public import Pipelines
 public import Primitives
 internal import Sessions
+internal import Tasks
 internal import Wire
 
 /// The lasting prefix cache: who may use cache tags, and how blocks move between computers.
@@ -92,7 +93,10 @@ extension Node {
         guard sharesCaches(with: peer), let message = try? BlockMessage(decoding: bytes) else {
             return
         }
-        if case .eraseBlocks = message { blockFetcher.cancelCopies() }
+        if case .eraseBlocks = message {
+            blockFetcher.cancelCopies()
+            if !tasks.backlogs.isEmpty { tasks.backlogs.removeAll(at: now) }
+        }
         switch message {
         case .askBlocks, .askBlock, .eraseBlocks: emit(.blocks(.answer(message, from: peer)))
         case .blocksHeld(0, []): emit(event: .cachesErased(by: peer))

@@ -201,3 +201,11 @@ package struct LinkTable: Sendable {
         return zip(nodes, nodes.dropFirst()).compactMap(rate).min { $0.0 < $1.0 }
     }
 }
+
+extension LinkTable.Origin {
+    init(_ record: NodeRecord, _ gossip: borrowing GossipCore, _ sessions: borrowing SessionCore) {
+        self.init(record)
+        (coordinate, knownStateCount) = (gossip.ownState.coordinate, gossip.known.count)
+        (uplinkRate, isOnInternet) = (sessions.uplinkRate, sessions.hasMetStrangers)
+    }
+}

@@ -1,6 +1,5 @@
-package import Pipelines
 internal import Placement
-internal import Primitives
+package import Primitives
 
 /// The stages that this node's other requests have open on each node. Gossip reports them only
 /// later, so requests that start together would all choose the same chain.
@@ -9,11 +8,7 @@ package struct OpenStages: Sendable {
 
     package init() {}
 
-    package mutating func add(_ chain: [StageAssignment], isBackground: Bool) {
-        for stage in chain { add(stage.node, isBackground: isBackground) }
-    }
-
-    mutating func add(_ node: NodeID, isBackground: Bool) {
+    package mutating func add(_ node: NodeID, isBackground: Bool) {
         counts[node, default: (0, 0)].all += 1
         if isBackground { counts[node]?.background += 1 }
     }

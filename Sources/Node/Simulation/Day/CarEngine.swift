@@ -14,6 +14,10 @@ final class CarEngine {
         /// The steps whose activations have arrived. The first is in the batch queue.
         var steps: [Step] = []
         var arrivedAt = Instant.origin
+        /// For a batch's task: the open order, the whole response, and the books on it.
+        var order: CarOrder?
+        var response: [Int] = []
+        var run: DayGateway.Run?
 
         init(_ offer: StageOffer, byteCount: Int, place: Place) {
             (self.offer, self.byteCount, self.place) = (offer, byteCount, place)
@@ -50,9 +54,14 @@ final class CarEngine {
             // A real KV cache takes far longer to upload than a car stays.
             finish(.cacheExported(id, from: from, upTo: end, bytes: nil))
         case .importCache(let id, _, _): finish(.cacheImported(id, position: nil))
-        case .tagRows, .generate, .halt: break
+        case .generate(_, let order): begin(order)
+        case .halt(let id): stages[id]?.order?.isHalted = true
+        case .tagRows: break
         }
     }
+
+    /// The runs of the batch's tasks that are under way.
+    var runs: [DayGateway.Run] { stages.values.compactMap(\.run) }
 
     private func finish(_ result: StageResult) {
         world.nodes[index].machine?.node.finish(result, at: world.now, into: &world.outbox)
@@ -63,8 +72,7 @@ final class CarEngine {
             of: offer.party ?? Party(offer.request.entry), terms: offer.terms,
             at: world.now)
         let byteCount = offer.positionLimit * offer.layers.count * model.cacheByteCount
-        while stages.values.reduce(byteCount, { $0 + $1.byteCount }) > Limits.cacheByteCountDefault
-        {
+        while stages.values.reduce(byteCount, { $0 + $1.byteCount }) > day.settings.cacheByteCount {
             let places = stages.values.map(\.place)
             guard let victim = Place.yielding(among: places, to: place, wanting: 1, at: world.now)
             else {
@@ -82,11 +90,48 @@ final class CarEngine {
 
     private func close(_ id: RequestID) {
         guard let stage = stages.remove(id) else { return }
+        if let run = stage.run { day.gateway?.end(run, isRight: false) }
         let key = FleetDay.StageKey(request: id, end: stage.offer.layers.upper)
         if day.stageHosts[key] == index { day.stageHosts[key] = nil }
         queue.share(among: stages.values.map(\.place))
         scheduler.remove(id)
         if isInBatch { closed.append(id) } else { queue.remove(id) }
+    }
+
+    private func begin(_ order: GenerationOrder) {
+        guard let stage = stages[order.request] else { return }
+        if stage.run == nil {
+            stage.run = day.gateway?.beginRun(of: order.ids)
+            stage.response = DayGateway.response(to: order.ids, count: order.tokenLimit)
+            if world.random.chance(perMillion: world.nodes[index].liesPerMillion) {
+                stage.response[order.tokenLimit - 1] = 0
+            }
+        }
+        stage.order = CarOrder(order, response: stage.response)
+        continueOrder(of: stage)
+        // The node is in the middle of an input.
+        world.after(.zero, on: index) { [unowned self] in startBatch() }
+    }
+
+    private func continueOrder(of stage: Stage) {
+        guard let order = stage.order else { return }
+        stage.steps = [order.nextStep]
+        enqueueNext(of: stage)
+    }
+
+    private func advanceOrder(of stage: Stage, by step: Step) {
+        if var run = stage.run {
+            day.gateway?.charge(step.rowCount, to: &run)
+            stage.run = run
+        }
+        let progress = stage.order?.advance(by: step)
+        if stage.order?.isFinished == true, let run = stage.run.take() {
+            day.gateway?.end(run, isRight: stage.response.last != 0)
+        }
+        if progress?.isLast == true { (stage.order, stage.steps) = (nil, []) }
+        continueOrder(of: stage)
+        guard let progress else { return }
+        world.add(.stage(.generated(step.request, seat: 0, progress)), for: index, after: .zero)
     }
 
     private func receive(_ step: Step) {
@@ -160,6 +205,7 @@ final class CarEngine {
     private func answer(_ entry: StepQueue.Entry) {
         let step = entry.step
         guard let stage = stages[step.request] else { return }
+        guard stage.order == nil else { return advanceOrder(of: stage, by: step) }
         stage.steps.removeFirst()
         enqueueNext(of: stage)
         let output =

@@ -31,8 +31,11 @@ public struct DayReport: Hashable, Sendable {
         }
 
         public func shareOfIdle(_ use: Use) -> Double {
-            self[use] / max(1, Use.idle.reduce(0) { $0 + self[$1] })
+            self[use] / idleCount
         }
+
+        public var idleCount: Double { max(1, Use.idle.reduce(0) { $0 + self[$1] }) }
+        public var parkedCount: Double { idleCount + self[.withheld] }
 
         mutating func move(_ count: Double, from source: Use, to target: Use) {
             self[source] -= count
@@ -58,10 +61,13 @@ public struct DayReport: Hashable, Sendable {
     /// The requests that ended in the measured time. Wrong ones are a liar's that no check caught,
     /// and refused ones never had a chain.
     public var completedCount = 0
+    /// The tokens of the correct ones.
+    public var promptTokenCount = 0
+    public var generatedTokenCount = 0
     public var wrongCount = 0
     public var failedCount = 0
     public var refusedCount: Int { refusalTimes.count }
-    /// The requests that had a chain when the run ended, and their part of the delivered tokens.
+    /// The requests that were under way when the run ended, and their part of the delivered tokens.
     public var runningCount = 0
     public var runningTokenCount = 0
     /// The requests that had a chain, but no result in the last hour.
@@ -74,9 +80,24 @@ public struct DayReport: Hashable, Sendable {
     public var byteCounts: [Int] = []
     public var overheadByteCounts: [Int] = []
     public var wattHours: [Double] = []
+    /// The batch gateway's traffic, and the CPU time that its requests would take.
+    public var gatewayByteCount = 0
+    public var gatewayTime = Interval.zero
     public var departureCount = 0
     /// The cars that computed against their owner's rules, or exceeded their data allowance.
     public var violationCount = 0
+
+    /// The tokens of the correct responses that have arrived in the measured time, as a share of
+    /// the idle compute.
+    public var finishedShare: Double {
+        Double(promptTokenCount + generatedTokenCount) / total.idleCount
+    }
+
+    mutating func noteCompletion(promptCount: Int, responseCount: Int) {
+        completedCount += 1
+        promptTokenCount += promptCount
+        generatedTokenCount += responseCount
+    }
 
     public var total: Tally {
         periods.reduce(into: Tally()) { sum, period in

@@ -42,12 +42,14 @@ public struct DaySettings: Sendable {
     public var responseTokenCounts = 20..<180
     /// The chats' demand as a share of all cars' capacity. If nil, it follows the time of day.
     public var chatLoad: Double?
-    /// The servers that run batches, and the requests that each keeps open.
-    public var batchServerCount: Int
-    public var batchRequestCount = 56
+    /// Whether a gateway runs an endless batch.
+    public var hasBatch = true
+    /// For how long the gateway is cut off, from the start of the measured time.
+    public var outage = Interval.zero
     public var liarsPerMillion = 10_000
-    /// The checks that each car has passed for each server before, as after about a week.
-    public var passedCheckCount = 25
+    /// The checks that each car has passed before: for a chat server in about a week, and for the
+    /// batch's gateway, which has far more work for it, in a day.
+    var passedCheckCounts = (chat: 25, batch: 50)
     /// Replaces the cars with a lab's computers: always idle, public, unpaid, and on equal links.
     public var isLab = false
 
@@ -56,7 +58,32 @@ public struct DaySettings: Sendable {
         // From 210 down to 70 billion multiply-adds a second, at 4.5 bits a weight.
         let weightCount = Int(model.size.byteCount) / model.layerCount * 16 / 9
         tokenMicroseconds = weightCount / 210_000..<weightCount / 70_000
-        batchServerCount = max(1, carCount * (model.shareCount + 1) / model.shareCount / 16)
+    }
+
+    /// Makes the mean car process about so many tokens a second in large batches.
+    public mutating func setSpeed(tokensPerSecond: Double) {
+        // The mean of 1 / t from a to 3a is ln 3 / 2a.
+        let least = max(1, Int(549_306 / tokensPerSecond / Double(model.layerCount)))
+        tokenMicroseconds = least..<3 * least
+    }
+
+    /// Makes requests have from a fifth to nine fifths of these token counts.
+    public mutating func setTokenCounts(prompt: Int, response: Int) {
+        promptTokenCounts = max(2, prompt / 5)..<max(3, prompt * 9 / 5)
+        responseTokenCounts = max(1, response / 5)..<max(2, response * 9 / 5)
+    }
+
+    /// A car's memory for KV caches: a node's default, or what twelve mean requests take.
+    var cacheByteCount: Int {
+        let layerCount = model.layerCount / model.shareCount
+        let tokenCount = meanTokenCounts.prompt + meanTokenCounts.response
+        return max(
+            Limits.cacheByteCountDefault, 12 * tokenCount * layerCount * model.cacheByteCount)
+    }
+
+    /// The requests that the gateway keeps open if they need chains, as `bored batch` does.
+    var chainRequestCount: Int {
+        min(16 * max(1, carCount / model.shareCount), Limits.backgroundRequestCount)
     }
 
     var meanTokenCounts: (prompt: Int, response: Int) {
@@ -66,8 +93,9 @@ public struct DaySettings: Sendable {
         )
     }
 
-    /// What the cars of a chain send and receive for a mean token.
+    /// About what a busy car sends and receives for a mean token of a batch.
     var bytesPerToken: Int {
+        guard model.shareCount > 1 else { return 16 }
         let (row, mean) = (4 * model.hiddenSize, meanTokenCounts)
         return model.embeddingByteCount + 2 * row * (model.shareCount - 1) + row * mean.response
             / (mean.prompt + mean.response)

@@ -20,7 +20,7 @@ extension FleetDay {
     private static let promptStepTokenCount = 48
     /// The defaults of `--wait` for a prompt and for a batch.
     private static let patience = (chat: Interval.seconds(15), batch: Interval.hours(24))
-    /// The batch servers start one after another within this time.
+    /// A batch on chains reaches its full number of requests within this time.
     private static let rampSeconds = 120
 
     /// Starts one second's chats, and replaces the batch requests that have ended.
@@ -30,12 +30,17 @@ extension FleetDay {
         let capacity = carIndices.reduce(0) { $0 + tokenCount(in: .seconds(1), on: $1) }
         let mean = settings.meanTokenCounts.prompt + settings.meanTokenCounts.response
         world.times(load * capacity / Double(mean)) { open(at: draw(chatServers), isChat: true) }
-        for (rank, index) in batchServers.enumerated()
-        where rank * Self.rampSeconds / batchServers.count <= seconds {
-            for _ in world.nodes[index].prompts.count..<settings.batchRequestCount {
+        if let gateway { return gateway.begin() }
+        let count = settings.chainRequestCount * min(seconds, Self.rampSeconds) / Self.rampSeconds
+        for index in batchServers {
+            for _ in min(world.nodes[index].prompts.count, count)..<count {
                 open(at: index, isChat: false)
             }
         }
+    }
+
+    func drawTokenCounts() -> (prompt: Int, response: Int) {
+        (draw(settings.promptTokenCounts), draw(settings.responseTokenCounts))
     }
 
     private func draw(_ range: Range<Int>) -> Int {
@@ -44,9 +49,7 @@ extension FleetDay {
 
     private func open(at index: Int, isChat: Bool) {
         let (node, now) = (world.nodes[index], world.now)
-        let (promptCount, responseCount) = (
-            draw(settings.promptTokenCounts), draw(settings.responseTokenCounts)
-        )
+        let (promptCount, responseCount) = drawTokenCounts()
         var load = RequestLoad(promptTokenCount: promptCount, responseTokenCount: responseCount)
         load.isBackground = !isChat
         let patience = isChat ? Self.patience.chat : Self.patience.batch
@@ -99,7 +102,9 @@ extension FleetDay {
             report.wrongCount += 1
             return tally.move(Double(request.measuredCount), from: .delivered, to: .repeated)
         }
-        report.completedCount += 1
+        report.noteCompletion(
+            promptCount: request.promptTokenCount,
+            responseCount: request.tokenCount - request.promptTokenCount + 1)
         guard request.isChat, let first = request.firstTokenAt else { return }
         report.firstTokenTimes.append(first.since(request.startedAt))
         report.laterTokenTimes.append(
@@ -109,6 +114,9 @@ extension FleetDay {
     func summarizeRequests() {
         report.runningCount = requests.values.count { $0.progressedAt != nil }
         report.runningTokenCount = requests.values.reduce(0) { $0 + $1.measuredCount }
+        let (runs, undelivered) = (carRuns.filter { !$0.isCheck }, gateway?.undelivered ?? (0, 0))
+        report.runningCount += runs.count + undelivered.0
+        report.runningTokenCount += runs.reduce(undelivered.1) { $0 + $1.measuredCount }
         report.stalledCount = requests.values.count {
             world.now.since($0.progressedAt ?? world.now) > .hours(1)
         }

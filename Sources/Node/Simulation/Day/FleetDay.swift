@@ -1,4 +1,3 @@
-internal import Gossip
 internal import Identity
 internal import MeshNode
 internal import Pipelines
@@ -32,6 +31,9 @@ public final class FleetDay {
     private(set) var indexOfID: [NodeID: Int] = [:]
     private var cars: [Car] = []
     private var engines: [CarEngine?]
+    /// Nil unless there is a batch, and each car holds the whole model.
+    private(set) var gateway: DayGateway?
+    private var startingIndex = 0
     var flows: Flows
     var stageHosts: [StageKey: Int] = [:]
     var requests: [RequestID: DayRequest] = [:]
@@ -49,7 +51,7 @@ public final class FleetDay {
             ?? 1 + count / Self.carsPerChatServer
         carIndices = relayCount..<relayCount + count
         chatServers = carIndices.upperBound..<carIndices.upperBound + chatCount
-        batchServers = chatServers.upperBound..<chatServers.upperBound + settings.batchServerCount
+        batchServers = chatServers.upperBound..<chatServers.upperBound + (settings.hasBatch ? 1 : 0)
         var base = WorldSettings(nodeCount: batchServers.upperBound, seed: settings.seed)
         (base.size, base.isInternet, base.allowsPrefixCache) = (settings.model.size, true, false)
         (base.promptInterval, base.usesDrafts) = (.hours(1_000_000), false)
@@ -60,23 +62,31 @@ public final class FleetDay {
         engines = Array(repeating: nil, count: base.nodeCount)
         flows = Flows(nodeCount: base.nodeCount, relayCount: relayCount)
         for index in world.nodes.indices { prepare(index) }
-        var reputation = Reputation()
-        for node in world.nodes[carIndices] {
-            for _ in 0..<settings.passedCheckCount {
-                reputation.note(.right, of: node.keys.id, at: 0)
-            }
+        if settings.model.shareCount == 1 {
+            gateway = batchServers.first.map { .init($0, in: self) }
         }
-        world.configure = { node in
-            node.trust.reputation = reputation
-            node.neighbourhoodLimit = GossipSettings().neighbourhoodLimit
-            if settings.isLab { node.trust.check = .none }
-        }
+        world.configure = { [unowned self] in configure(&$0) }
         if !settings.isLab { world.pay(gateways: world.nodes[chatServers.lowerBound...]) }
         world.runStage = { [unowned self] in engines[$1]?.perform($0) }
         world.watch = { [unowned self] effect, _ in
             if case .event(let event) = effect { follow(event) }
         }
         world.watchFinished = { [unowned self] id, _, isRight in end(id, isRight: isRight) }
+    }
+
+    /// Completes the settings of the node that is starting.
+    private func configure(_ node: inout NodeSettings) {
+        if settings.isLab { node.trust.check = .none }
+        if gateway != nil, !node.flags.contains(.transient) {
+            (node.generates, node.taskSlotCount) = (true, 1)
+        }
+        guard node.flags.contains(.transient) else { return }
+        let counts = settings.passedCheckCounts
+        for car in world.nodes[carIndices] {
+            for _ in 0..<(startingIndex == gateway?.index ? counts.batch : counts.chat) {
+                node.trust.reputation.note(.right, of: car.keys.id, at: 0)
+            }
+        }
     }
 
     private func prepare(_ index: Int) {
@@ -108,8 +118,12 @@ public final class FleetDay {
         (report, tally) = (DayReport(), DayReport.Tally())
         for car in cars { car.wattHours = 0 }
         let before = carIndices.map(traffic)
+        report.gatewayByteCount = -batchServers.reduce(0) { $0 + traffic(of: $1).all }
         let (count, period) = (Int(settings.length.seconds), Int(DayReport.periodLength.seconds))
         for second in 1...count {
+            for index in batchServers {
+                world.nodes[index].side = .seconds(second) <= settings.outage ? 1 : 0
+            }
             passSecond()
             sendRequests(after: .max)
             guard second % period == 0 || second == count else { continue }
@@ -119,6 +133,7 @@ public final class FleetDay {
         let spans = zip(carIndices.map(traffic), before)
         report.byteCounts = spans.map { $0.all - $1.all }.sorted()
         report.overheadByteCounts = spans.map { $0.overhead - $1.overhead }.sorted()
+        report.gatewayByteCount += batchServers.reduce(0) { $0 + traffic(of: $1).all }
         report.wattHours = cars.map(\.wattHours).sorted()
         report.violationCount = cars.count(where: \.hasViolated)
         summarizeRequests()
@@ -157,8 +172,25 @@ public final class FleetDay {
             random: &world.random)
         node.router = router.map { SimulatedRouter($0, host: Site.host(index, port: 1)) }
         engines[index] = isCar ? CarEngine(of: index, in: self) : nil
+        startingIndex = index
         world.start(index)
-        if isCar { tellPresence(of: index) }
+        guard isCar else { return }
+        tellCalendar(to: index)
+        try? node.machine?.node.restoreBacklogs(node.driver.saved.backlogs, at: world.now)
+        tellPresence(of: index)
+    }
+
+    private func stop(_ index: Int) {
+        for run in engines[index].take()?.runs ?? [] { gateway?.end(run, isRight: false) }
+        world.stop(index)
+    }
+
+    var carRuns: [DayGateway.Run] { engines.flatMap { $0?.runs ?? [] } }
+
+    private func tellCalendar(to index: Int) {
+        world.nodes[index].machine?.node.setCalendar(
+            seconds: world.now.nanoseconds / 1_000_000_000, at: world.now, into: &world.outbox)
+        world.performEffects(of: index)
     }
 
     private func tellPresence(of index: Int) {
@@ -189,18 +221,17 @@ public final class FleetDay {
                 place == .road ? .driving : self[car: index].isIdle ? .unused : .withheld
             tally[use] += tokenCount(in: .seconds(1), on: index)
         }
-        for index in chatServers.lowerBound..<batchServers.upperBound {
-            world.nodes[index].machine?.node.setCalendar(
-                seconds: world.now.nanoseconds / 1_000_000_000, at: world.now, into: &world.outbox)
-            world.performEffects(of: index)
+        let isMinute = Int(time.seconds) % 60 == 0
+        for index in (isMinute ? carIndices : chatServers).lowerBound..<batchServers.upperBound {
+            tellCalendar(to: index)
         }
     }
 
     /// One car in five loses its network before it notices that it moves.
     private func depart(_ index: Int) {
         report.departureCount += 1
-        guard world.random.below(5) > 0 else { return world.stop(index) }
-        world.after(Self.partingTime, on: index) { [unowned world] in world.stop(index) }
+        guard world.random.below(5) > 0 else { return stop(index) }
+        world.after(Self.partingTime, on: index) { [unowned self] in stop(index) }
     }
 
     // MARK: compute

@@ -23,6 +23,7 @@ package final class DriverState {
         package var inventories: InventoryTable?
         package var policies: [SignedPolicy] = []
         package var seeds: [NodeRecord] = []
+        package var backlogs: [UInt8] = []
     }
 
     /// How long a node may take to release layers that no longer fit.

@@ -88,6 +88,7 @@ extension NodeDriver {
         case .policy(.keep(let history)): state.saved.policies = history.all
         case .policy(.limit(let rules)): state.fleetByteLimit = rules.memoryByteLimit ?? .max
         case .keepSharedModels(let models): state.saved.models = models
+        case .keepBacklogs(let bytes): state.saved.backlogs = bytes
         case .keepInventories(let table): state.saved.inventories = table
         case .event(.keepSeeds(let records)): state.saved.seeds = records
         case .setPause(let isPaused):

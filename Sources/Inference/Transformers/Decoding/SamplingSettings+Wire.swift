@@ -1,5 +1,4 @@
 import Primitives
-package import Transformers
 
 /// The sampling settings as an order carries them. See "Whole requests" in Protocol.md.
 extension SamplingSettings {

@@ -1,0 +1,26 @@
+import Engine
+import MeshNode
+import Platform
+import Primitives
+import Store
+
+/// Keeps a worker's backlogs on disk, so that it goes on with them after a restart.
+extension NodeLoop {
+    mutating func restoreBacklogs() {
+        guard node.settings.keepsBacklogs, let directory else { return }
+        guard let bytes = directory.backlogs(of: node.keys),
+            (try? boxedNode.value.restoreBacklogs(bytes, at: SystemClock.now())) != nil
+        else {
+            // Their clients notice the loss, and hand out the tasks again.
+            return keep(backlogs: [])
+        }
+    }
+
+    func keep(backlogs bytes: [UInt8]) {
+        disk.submit { [directory, keys = node.keys, engine] in
+            // An owner who has set `--keep` wants no prompts on the disk.
+            let kept = engine.disk?.memoryOnlyTime == nil ? bytes : []
+            try? directory?.keep(backlogs: kept, of: keys)
+        }
+    }
+}
