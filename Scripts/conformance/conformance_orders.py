@@ -37,6 +37,7 @@ def message(reader: Reader) -> object:
         case 0xE1:
             order, position, flags = reader.varint(1 << 32), reader.varint(POSITIONS), reader.u8()
             figures = [reader.varint() for _ in range(5)]
+            check(reader.take(4).hex() == ("0df0feca" if position else "00000000"), "the logit sum")
             return seat, order, position, flags, figures, reader.varint(), tokens(reader, POSITIONS)
         case 0xE2:
             return seat

@@ -64,7 +64,7 @@ private final class Side {
         progress.tokens = tokens
         (progress.figures.cachedCount, progress.figures.microseconds) = (32, microseconds)
         (progress.figures.draftedCount, progress.figures.acceptedCount) = (3, 1)
-        progress.figures.plainMicroseconds = 250
+        (progress.figures.plainMicroseconds, progress.figures.logitSum) = (250, 0xCAFE_F00D)
         return act {
             $0.finish(.generated(order.request, seat: order.seat, progress), at: $1, into: &$2)
         }

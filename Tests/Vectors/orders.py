@@ -36,7 +36,8 @@ def order(number: int, token_limit: int) -> bytes:
 def report(number: int, position: int, is_last: bool, figures: list[int], *ids: list[int]) -> bytes:
     """Takes the tokens that were reported before, and the new ones."""
     head = b"\xe1" + REQUEST + varints(1, number, position) + bytes([is_last])
-    return head + varints(*figures, len(ids[0])) + tokens(ids[1])
+    logit_sum = struct.pack("<I", 0xCAFE_F00D if ids[1] else 0)
+    return head + varints(*figures) + logit_sum + varint(len(ids[0])) + tokens(ids[1])
 
 
 def receipt(ids: list[int]) -> bytes:

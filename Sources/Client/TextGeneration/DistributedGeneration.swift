@@ -37,6 +37,8 @@ public final class DistributedGeneration {
     public var orderPolicy: OrderPolicy?
     /// The open order's totals so far and when they arrived, or nil while there is no order.
     private var order: (figures: GenerationProgress.Figures, at: Instant)?
+    /// Whether the request's chains have run a checked order, and so take nothing further.
+    private var isSpent = false
     /// The tokens that a stage has sampled and the response has not taken yet.
     private var reportedIDs: ArraySlice<Int> = []
     /// The most rejected drafts per generated token.
@@ -204,7 +206,7 @@ public final class DistributedGeneration {
         let (isLocal, allowed, layers) = (isLocal, allowedPeers, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
-        (tags, isPreparing) = (nil, privateLayers == nil)
+        (tags, isPreparing, isSpent) = (nil, privateLayers == nil, false)
         var load = RequestLoad(
             precision: precision, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
@@ -412,8 +414,8 @@ public final class DistributedGeneration {
     public func sendNext(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
         if generation.failure != nil, let request { return loop.abandon(request) }
         guard !isFinished, !isHeld, !isPreparing, let request else { return }
-        guard generation.cachePositionCount == openedPositionCount else {
-            // The sequence has outgrown its KV caches, so recompute it in larger ones.
+        guard generation.cachePositionCount == openedPositionCount, !isSpent else {
+            // A sequence that has outgrown its KV caches is recomputed in larger ones.
             return move(to: preferredChain, on: &loop)
         }
         let now = SystemClock.now()
@@ -571,6 +573,10 @@ extension DistributedGeneration {
         guard let request, let (before, beforeAt) = order else { return }
         let (now, figures) = (SystemClock.now(), progress.figures)
         order = progress.isLast ? nil : (figures, now)
+        // If the chains have disagreed, steps will show which is wrong.
+        if progress.isLast, case .confirmed = loop.node.checkOutcome(of: request) {
+            (isSpent, orderPolicy) = (true, nil)
+        }
         reportedIDs = progress.tokens[...]
         if reportedIDs.isEmpty { generation.skip(min(progress.position, generation.ids.count - 1)) }
         if firstAt != nil {

@@ -21,6 +21,7 @@ final class OrderedResponse: @unchecked Sendable {
     /// Nil while the model's embedding and output head are being read from the store.
     var head: LoadedHead?
     var isHalted = false
+    private var hasSampled = false
 
     /// Throws if an order does not suit the model.
     init(_ order: GenerationOrder, shape: ModelShape) throws {
@@ -86,6 +87,11 @@ final class OrderedResponse: @unchecked Sendable {
     /// Samples the tokens that the step yields.
     func accept(logits: Span<Float>, at now: Instant) {
         guard let rows = rows.take() else { return }
+        if !exchange(&hasSampled, with: true) {
+            for index in 0..<logits.count / rows.yieldingRowCount {
+                figures.logitSum &+= logits[index].bitPattern
+            }
+        }
         generation.accept(rows, logits: logits, at: now) { [stopIDs] in !stopIDs.contains($0) }
     }
 

@@ -97,6 +97,9 @@ extension Node {
             case .keepEvidence(let evidence): emit(.keepEvidence(evidence))
             case .sendSteps(let id):
                 verifier.sendUnsentSteps(of: id, on: &pipelines, at: now, into: &outgoing)
+                apply(
+                    verifier.sendOrder(of: id, on: &pipelines.client, at: now, into: &outgoing),
+                    at: now)
             case .openReplica(let check):
                 let id = pipelines.client.newRequest()
                 if let replica = verifier.addReplica(id, to: check, at: now) {

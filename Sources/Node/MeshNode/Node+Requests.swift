@@ -244,7 +244,7 @@ extension Node {
         case .generated(let id, let progress):
             guard router.contains(id) else { return }
             if !progress.tokens.isEmpty { router.stepDone(in: id) }
-            emit(event: .generated(id, progress))
+            report(.generated(progress), of: id)
         case .delivered(let id, let steps): account(forDelivered: steps, of: id, at: now)
         case .ended(let id):
             accounting.client.close(id.number, &accounting.journal, at: now, into: &outgoing)

@@ -82,6 +82,9 @@ public struct GenerationProgress: Hashable, Sendable {
         public var acceptedCount = 0
         /// The estimated time of a decoding step without drafts, or 0.
         public var plainMicroseconds = 0
+        /// The sum of the bit patterns of the first token's logits. A faulty computer gets it wrong
+        /// even if its tokens happen to be right.
+        public var logitSum: UInt32 = 0
 
         public init() {}
     }
@@ -123,6 +126,7 @@ struct GenerationReport: Hashable, Sendable {
         progress.figures.draftedCount = try reader.readCount(limit: Limits.stepIndex)
         progress.figures.acceptedCount = try reader.readCount(limit: Limits.stepIndex)
         progress.figures.plainMicroseconds = try reader.readCount(limit: 1 << 44)
+        progress.figures.logitSum = try reader.readUInt32()
         offset = try reader.readCount(limit: Limits.positionCount)
         progress.tokens = try reader.readTokens(limit: Limits.positionCount)
         try reader.finish()
@@ -140,6 +144,7 @@ struct GenerationReport: Hashable, Sendable {
         for value in [figures.draftedCount, figures.acceptedCount, figures.plainMicroseconds] {
             writer.writeVarint(value)
         }
+        writer.write(figures.logitSum)
         writer.writeVarint(offset)
         writer.write(tokens: progress.tokens)
         return writer.bytes

@@ -6,25 +6,32 @@ internal import Trust
 extension Node {
     /// Whether a request's stage may be given an order now.
     public func acceptsOrder(_ id: RequestID) -> Bool {
-        router.contains(id) && !verifier.isChecking(id) && pipelines.client.acceptsOrder(id)
-            && pipelines.client.chain(of: id).allSatisfy { permits(.takeOrders, by: $0.node) }
+        guard router.contains(id), pipelines.client.acceptsOrder(id) else { return false }
+        return verifier.isChecking(id)
+            ? verifier.acceptsOrder(id)
+            : pipelines.client.chain(of: id).allSatisfy { permits(.takeOrders, by: $0.node) }
     }
 
     /// Whether a peer is on this computer or its local network.
     public func isNearby(_ peer: NodeID) -> Bool { relation(to: peer).isNearby }
 
     /// Sends an order that `acceptsOrder` allows. `generated` events follow until one is the last,
-    /// or until the request is rewound.
+    /// or until the request is rewound. A request that is being checked can't go on afterward.
     public mutating func place(
         _ order: GenerationOrder, vocabularySize: Int, at now: Instant, into outbox: inout Outbox
     ) {
-        pipelines.client.place(order, vocabularySize: vocabularySize, at: now, into: &outgoing)
+        if verifier.isChecking(order.request) {
+            verifier.place(order, vocabularySize: vocabularySize)
+            apply([.sendSteps(order.request)], at: now)
+        } else {
+            pipelines.client.place(order, vocabularySize: vocabularySize, at: now, into: &outgoing)
+        }
         settle(at: now, into: &outbox)
     }
 
     /// Asks a request's stage to end its order early.
     public mutating func halt(_ id: RequestID, at now: Instant, into outbox: inout Outbox) {
-        pipelines.client.halt(id, into: &outgoing)
+        for lane in verifier.replicas(of: id) { pipelines.client.halt(lane, into: &outgoing) }
         settle(at: now, into: &outbox)
     }
 }

@@ -9,6 +9,7 @@ package enum RequestUpdate: Hashable, Sendable {
     case repaired([StageAssignment])
     case rewound
     case stepDone(Step)
+    case generated(GenerationProgress)
     case failed(RequestEnd)
 
     /// The event that reports a request's progress to the program that opened the request.
@@ -19,6 +20,7 @@ package enum RequestUpdate: Hashable, Sendable {
         case .repaired(let chain): .requestRepaired(id, chain)
         case .rewound: .requestRewound(id)
         case .stepDone(let step): .stepDone(step)
+        case .generated(let progress): .generated(id, progress)
         case .failed(let end): .requestFailed(id, end)
         }
     }

@@ -25,6 +25,7 @@ struct CheckedRequest: Sendable {
         /// Every untrusted node that has been a stage of one replica of a verified request.
         var strangers: [Party] = []
         var sentCount = 0
+        var isOpen = false
         /// The hash of each step result that one replica of a verified request has returned so far.
         var digests: [Digest] = []
         /// The step results of one replica of a request that no other replica has confirmed yet.
@@ -36,6 +37,8 @@ struct CheckedRequest: Sendable {
     /// Whether a request under verification fails rather than continue on a single chain.
     let isRequired: Bool
     var lanes: [Lane] = []
+    /// Set if the lanes generate the tokens themselves. The request then takes no steps.
+    var order: CheckedOrder?
     var openedCount = 1
     /// Whether a request's results are still compared across chains. False once it continues on a
     /// single chain.

@@ -27,7 +27,7 @@ package struct Verifier: Sendable {
     private(set) var policy: TrustPolicy
     /// The requests that are being verified on several chains, keyed by the request ID that the
     /// driver knows.
-    private var checks = OrderedTable<RequestID, CheckedRequest>()
+    var checks = OrderedTable<RequestID, CheckedRequest>()
     private var attributions: [FaultAttribution] = []
     /// Progress updates of the requests that run to verify results. They are queued because they
     /// can arise while an earlier decision of the verifier is still being applied.
@@ -107,7 +107,9 @@ package struct Verifier: Sendable {
         of request: RoutedRequest, strangers: [Party], replica: RequestID, at now: Instant
     ) -> RoutedRequest {
         var check = CheckedRequest(like: request, isRequired: policy.requiresCheck)
-        check.lanes = [.init(id: request.id, strangers: strangers), .init(id: replica)]
+        check.lanes = [
+            .init(id: request.id, strangers: strangers, isOpen: true), .init(id: replica),
+        ]
         checks[request.id] = check
         let second = RoutedRequest(replica, beside: request, at: now)
         return check.isRequired ? second : second.waiting(TrustSettings.witnessTimeout, at: now)
@@ -147,7 +149,9 @@ package struct Verifier: Sendable {
     mutating func endCheck(of id: RequestID) -> (requests: [RequestID], events: [VerifierEvent]) {
         guard let check = checks.remove(id) else { return ([id], []) }
         let isConfirmed = check.isVoting && !check.proofs.isEmpty && !check.isDisputed
-        let voters = check.lanes.filter { isConfirmed && !$0.digests.isEmpty }
+        let voters = check.lanes.filter {
+            isConfirmed && !$0.digests.isEmpty || check.order?.isConfirmed == true
+        }
         let events = policy.record(.right, of: voters.flatMap(\.strangers).map(\.peer))
         return (check.lanes.map(\.id), events)
     }
@@ -226,9 +230,12 @@ package struct Verifier: Sendable {
         }
         var events: [VerifierEvent] = []
         switch update {
-        case .opened: break
+        case .opened: checks.update(id) { $0.lanes[index].isOpen = true }
+        case .generated(let progress):
+            return changeOrder(of: id) { $0.add(progress, on: request) }
         case .stepDone(let result): checks.update(id) { $0.take(result, inLane: index) }
         case .repaired: if index == 0 { events = [.report(id, update)] }
+        case .rewound where checks[id]?.order != nil: return changeOrder(of: id) { $0.end() }
         case .rewound: events = rewind(lane: index, of: id, chain: chain)
         case .failed(let end): events = giveUp(lane: index, of: id, end, chain: chain)
         case .waiting(let missing):
@@ -377,7 +384,7 @@ extension Verifier {
         case .rewound, .failed:
             attributions.remove(at: index)
             return [.cancel(id)]
-        case .opened, .waiting, .repaired: break
+        case .opened, .waiting, .repaired, .generated: break
         }
         guard attributions[index].outputs.count == attributions[index].inputs.count else {
             return [.sendSteps(id)]
