@@ -23,6 +23,8 @@ extension AnswerLoop {
     )
     /// The most jobs among which one waits for such workers.
     private static let unsettledCount = 16
+    /// How long a client that shuts down waits for its workers to confirm its cancellations.
+    private static let settlingTime = Interval.seconds(2)
 
     /// Moves a batch's request to its model's job. Returns false if it has to run on a chain.
     mutating func delegate(
@@ -251,8 +253,13 @@ extension AnswerLoop {
 
     /// Fails the delegated requests, and has the workers forget them.
     mutating func closeJobs() {
-        for entry in exchange(&delegated.requests, with: [:]).values {
-            entry.request.fail(.shuttingDown)
+        for id in Array(delegated.requests.keys) { fail(id, .shuttingDown) }
+        // Leaving the mesh would discard the cancellations that are still being sent.
+        let end = SystemClock.now() + Self.settlingTime
+        for job in delegated.jobs.values {
+            while !session.loop.node.backlogJobs.isSettled(job.id), SystemClock.now() < end {
+                guard (try? session.turn(until: end)) != nil else { break }
+            }
         }
         for job in exchange(&delegated.jobs, with: [:]).values {
             session.loop.with { $0.closeJob(job.id, at: $1, into: &$2) }
