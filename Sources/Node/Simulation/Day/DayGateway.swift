@@ -22,7 +22,7 @@ final class DayGateway {
     }
 
     static let vocabularySize = 128_256
-    /// The CPU time that a real gateway spends on a request (docs/internals/benchmarks.md).
+    /// The CPU time that a busy gateway is assumed to spend on a request.
     private static let requestTime = Interval.microseconds(2_500)
     private static let turnTime = Interval.milliseconds(100)
 
