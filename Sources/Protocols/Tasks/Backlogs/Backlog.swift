@@ -79,7 +79,7 @@ struct Backlog: Sendable {
 
     // MARK: the client's changes
 
-    /// Starts the lease anew, once a fill has been applied.
+    /// Renews the lease, once a fill has been applied.
     mutating func renew(at now: Instant) {
         leaseEnd = now + (tasks.isEmpty ? BacklogSettings.emptyTime : BacklogSettings.leaseTime)
     }
@@ -97,7 +97,7 @@ struct Backlog: Sendable {
         ended.removeAll(where: isGone)
     }
 
-    /// Adds a task unless the backlog is full. One that it already has is reported anew.
+    /// Adds a task unless the backlog is full. One that it already has is reported again.
     mutating func add(_ offer: BacklogFill.Offer) {
         guard tasks[offer.ticket] == nil else {
             tasks[offer.ticket]?.sentAt = nil
