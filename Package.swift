@@ -200,7 +200,7 @@ let package = Package(
             "Host/Engine",
             [
                 "CLinux", "Identity", "Pipelines", "Primitives", "Tensors", "Transformers", "Wire",
-                "Platform", "Store",
+                "Platform", "Store", "Grammars",
             ]),
         module(
             "Host/Exchanges",
@@ -461,7 +461,7 @@ let package = Package(
             "Simulation",
             ["Primitives", "Identity", "Wire", "Accounting", "Trust", "MeshNode", "Simulation"]),
         tests("Tensors", ["Primitives", "Tensors", "TestModels"]),
-        tests("Grammars", ["Primitives", "JSON", "Grammars"]),
+        tests("Grammars", ["Primitives", "Identity", "JSON", "Grammars"]),
         tests(
             "Gateway",
             [
@@ -575,6 +575,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Pipelines", "MeshNode", "Tensors",
                 "Transformers", "Platform", "Engine", "TestModels", "Checkpoints", "TestVectors",
                 "Groups", "Exchanges", "Networking", "CAllocations", "Store", "TestHost",
+                "Grammars", "JSON",
             ]),
         tests(
             "Runtime",

@@ -4,7 +4,7 @@ fit."""
 
 from boredwire import Reader, check, digest
 from conformance import checklist, public_key, signature, since
-from conformance_orders import POSITIONS, tokens
+from conformance_orders import CONSTRAINT_BYTES, POSITIONS, constraints, tokens
 
 TASKS = 4096
 
@@ -15,9 +15,10 @@ def tickets(reader: Reader) -> list[int]:
 
 def task(reader: Reader) -> object:
     precision, positions, limit = reader.u8(), reader.varint(POSITIONS), reader.varint(POSITIONS)
-    sampling, stops, prompt = reader.blob(8192), tokens(reader, 128), tokens(reader, POSITIONS)
+    sampling, rules = reader.blob(8192), constraints(Reader(reader.blob(CONSTRAINT_BYTES)))
+    stops, prompt = tokens(reader, 128), tokens(reader, POSITIONS)
     check(len(prompt) > 0 and 0 < limit <= positions + 1 - len(prompt), "no room for the tokens")
-    return precision, positions, limit, sampling, stops, prompt
+    return precision, positions, limit, sampling, rules, stops, prompt
 
 
 def offer(reader: Reader) -> tuple[int, int, bytes, list[int]]:
@@ -58,7 +59,8 @@ def status(reader: Reader, tasks: dict[int, bytes]) -> object:
 
 def main() -> None:
     with checklist("backlogs.json") as vectors:
-        vectors.decodes("parameters", task, (4, 40, 9, b"sampling", [2], [1, 300, 70_000]))
+        settings = b"sampling", ([b"END"], None), [2]
+        vectors.decodes("parameters", task, (4, 40, 9, *settings, [1, 300, 70_000]))
         model, _, offers = fill(Reader(vectors["fill"]))
         tasks = {
             ticket: digest("bored task", b"\7" + model + bytes([len(body)]) + body + b"\0")

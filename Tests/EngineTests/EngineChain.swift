@@ -1,4 +1,5 @@
 import Engine
+import Grammars
 import Identity
 import MeshNode
 import Pipelines
@@ -71,6 +72,8 @@ final class EngineChain {
     var storesHead = true
     /// The tokens that a stage is told to expect, as for a backlog's task.
     var expectedIDs: [Int] = []
+    /// What stages compile constraints with. Without it, they decline such orders.
+    var compiler: ConstraintCompiler?
     private var hasOrder = false
     private var tags: TagSequence?
     /// The length of each prefix that the stages have restored.
@@ -356,7 +359,10 @@ final class EngineChain {
         case .tagRows(let tags): engine.tag(tags)
         case .generate(let offer, var order):
             order.expectedIDs = expectedIDs
-            if engine.begin(order) { engine.install(storesHead ? ends : nil, for: offer.model) }
+            let needsHead =
+                engine.begin(order)
+                || engine.resume(order, with: try? compiler?.compile(order.constraints))
+            if needsHead { engine.install(storesHead ? ends : nil, for: offer.model) }
         case .halt(let id): engine.halt(id)
         }
     }
@@ -378,11 +384,13 @@ final class EngineChain {
         guard let id, generation.finishReason == nil else { return }
         if placesOrders, waiting == nil, members[0].core.client.acceptsOrder(id) {
             let (ids, settings) = (generation.ids, generation.settings)
-            let order = GenerationOrder(
+            var order = GenerationOrder(
                 id, position: generation.acceptedCount, ids: ids,
                 promptCount: generation.promptCount,
                 tokenLimit: generation.positionCountMaximum - ids.count, stopIDs: settings.stopIDs,
                 sampling: settings.sampling.encoded)
+            order.constraints =
+                Constraints.encode(stopStrings: [], grammar: settings.grammar?.grammar) ?? []
             hasOrder = true
             speak(0) { [shape] in
                 $0.client.place(order, vocabularySize: shape.vocabularySize, at: $1, into: &$2)

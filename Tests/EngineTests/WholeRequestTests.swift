@@ -1,4 +1,6 @@
 import Engine
+import Grammars
+import JSON
 import Pipelines
 import Primitives
 import Tensors
@@ -98,6 +100,83 @@ import Transformers
         let counters = chain.members[1].core.counters
         #expect(counters.ordersAccepted == 1 && counters.tokensGenerated == 0)
         #expect(chain.losses.isEmpty)
+    }
+
+    /// Most tokens are a letter, so that the model's biased tokens are not all allowed.
+    private static func vocabulary(of model: LocalModel) -> GrammarVocabulary {
+        let tokens = (0..<model.shape.vocabularySize).map { $0 < 3 ? [] : [UInt8(97 + $0 % 26)] }
+        return GrammarVocabulary(tokens: tokens, endIDs: [2])
+    }
+
+    @Test(arguments: ["granite", "qwen35"], [false, true])
+    func `follows a grammar, also after a predecessor's tokens`(name: String, endsItself: Bool)
+        throws
+    {
+        let (chain, model) = try Self.chain(name)
+        let vocabulary = Self.vocabulary(of: model)
+        let word = Grammar.sequence([.choice(["d", "e", "fg"]), "x"])
+        var settings = try Self.settings()
+        settings.sampling = try SamplingSettings(
+            temperature: 1, biases: [.init(id: 2, value: 100)], seed: 5)
+        settings.grammar = GrammarMatcher(
+            .repetition(of: word, minimum: 12, maximum: endsItself ? 12 : nil), vocabulary)
+        chain.compiler = ConstraintCompiler(vocabulary)
+        chain.plan = [(9, { $0.kill(stage: 0) })]
+        let answer = try chain.answer(to: Self.prompt, settings: settings)
+        #expect(try answer == Self.answerAlone(model, settings) && (24...36).contains(answer.count))
+        #expect(chain.generation.finishReason == .stop && !chain.losses.isEmpty)
+        #expect(chain.members[1...].map { $0.core.counters.ordersAccepted }.sorted() == [0, 1, 1])
+        let generatedCount = chain.members.reduce(0) { $0 + $1.core.counters.tokensGenerated }
+        #expect(generatedCount >= answer.count + (endsItself ? 0 : 1))
+    }
+
+    @Test(arguments: [false, true])
+    func `gets steps if it can't compile the grammar, or a mask takes too long`(compiles: Bool)
+        throws
+    {
+        let (chain, model) = try Self.chain("granite", holderCount: 1)
+        if compiles { chain.compiler = ConstraintCompiler(Self.vocabulary(of: model)) }
+        chain.compiler?.effortLimit = 1
+        var settings = try Self.settings()
+        settings.grammar = GrammarMatcher("dexter", Self.vocabulary(of: model))
+        let answer = try chain.answer(to: Self.prompt, settings: settings)
+        #expect(try answer == Self.answerAlone(model, settings) && answer.count == 6)
+        #expect(chain.members[1].core.counters.tokensGenerated == 0 && chain.losses.isEmpty)
+    }
+
+    @Test func `is not believed a token that the grammar rules out`() throws {
+        let model = try ReferenceModels.random("granite").0
+        var settings = try Self.settings()
+        settings.grammar = GrammarMatcher("de", Self.vocabulary(of: model))
+        var generation = try Generation(
+            promptIDs: Self.prompt, settings: settings, vocabularySize: model.shape.vocabularySize,
+            contextLength: model.shape.contextLength)
+        // The end is too early, a control token is never allowed, and "e" has to follow "d".
+        let verdicts = [2, 0, 4, 3, 3, 2, 4].map { generation.adopt($0) { _ in true } }
+        #expect(verdicts == [false, false, false, true, false, false, true])
+        #expect(generation.answerIDs == [3, 4] && generation.finishReason == .stop)
+    }
+
+    @Test func `reads the constraints of another implementation`() throws {
+        let bytes = try ByteVectors("orders.json")["constraints"]
+        let schema = try JSONValue(
+            parsing: Array(#"{"type":"object","properties":{"n":{"maximum":1.5}}}"#.utf8))
+        var tags = TagNotation()
+        (tags.nameStart, tags.nameEnd, tags.textStart) = ("<p=", ">", "\n")
+        (tags.closingTag, tags.valueEnd) = ("</p>", "\n</p>")
+        (tags.callEnds, tags.areTokens) = (["</f>"], true)
+        let grammar = Grammar.sequence([
+            .text(upTo: "<call>"), .choice([.json, .jsonObject]),
+            .repetition(of: "é", minimum: 1, maximum: 3),
+            .repetition(of: try Grammar(schema: schema)), try Grammar(schema: schema, tags: tags),
+            .text,
+        ])
+        #expect(Constraints.encode(stopStrings: ["\n\n", "END"], grammar: grammar) == bytes)
+        let tokens = ["E", "N", "", "Dx"].map { Array($0.utf8) }
+        var compiler = ConstraintCompiler(GrammarVocabulary(tokens: tokens, endIDs: []))
+        var constraints = try compiler.compile(bytes)
+        #expect(constraints.matcher?.grammar == grammar)
+        #expect([1, 3, 0, 1, 2, 3].map { constraints.read($0) }.firstIndex(of: false) == 5)
     }
 
     @Test func `reads the sampling settings of another implementation`() throws {

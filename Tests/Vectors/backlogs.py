@@ -24,8 +24,9 @@ def tickets(*numbers: int) -> bytes:
 
 
 def parameters(*prompt: int) -> bytes:
-    """An 8-bit KV cache for 40 positions, at most 9 tokens, and one stop token."""
-    return b"\4" + varint(40) + varint(9) + blob(b"sampling") + tokens(2) + tokens(*prompt)
+    """An 8-bit KV cache for 40 positions, at most 9 tokens, a stop string and a stop token."""
+    settings = blob(b"sampling") + blob(listed([blob(b"END")])) + tokens(2)
+    return b"\4" + varint(40) + varint(9) + settings + tokens(*prompt)
 
 
 def fill(number: int, flags: int, checksum: int, closed: bytes, offers: list[bytes]) -> bytes:

@@ -27,10 +27,25 @@ SAMPLING = u64(7) + varint(200) + struct.pack("<6f", 0.5, 0.75, 0.125, 1.25, 0.2
 SAMPLING += varints(1, 300) + struct.pack("<f", -100)
 
 
-def order(number: int, token_limit: int) -> bytes:
+# Two stop strings, and a grammar of revision 1 with a part of every kind.
+TAGS = b"".join(blob(text) for text in (b"<p=", b">", b"\n", b"", b"</p>", b"\n</p>"))
+SCHEMA = b'{"type":"object","properties":{"n":{"maximum":1.5}}}'
+PARTS = [
+    b"\5" + blob(b"<call>"),
+    b"\x08" + varint(2) + b"\1" + b"\2",
+    b"\x09" + varints(1, 4) + b"\0" + blob("é".encode()),
+    b"\x09" + varints(0, 0) + b"\3" + blob(SCHEMA),
+    b"\4" + blob(SCHEMA) + TAGS + varint(1) + blob(b"</f>") + b"\1",
+    b"\6" + blob(b""),
+]
+CONSTRAINTS = varint(2) + blob(b"\n\n") + blob(b"END") + b"\1\7" + varint(6) + b"".join(PARTS)
+
+
+def order(number: int, token_limit: int, constraints: bytes = b"") -> bytes:
     """33 tokens of a prompt and one of its response, to be reported in twos."""
     head = b"\xe0" + REQUEST + varints(1, number, 0, 0, 33, token_limit, 2) + b"\1"
-    return head + blob(SAMPLING) + tokens([2, 1000]) + tokens(list(range(120, 154)))
+    settings = blob(SAMPLING) + blob(constraints) + tokens([2, 1000])
+    return head + settings + tokens(list(range(120, 154)))
 
 
 def report(number: int, position: int, is_last: bool, figures: list[int], *ids: list[int]) -> bytes:
@@ -51,8 +66,9 @@ def receipt(ids: list[int]) -> bytes:
 
 VECTORS = {
     "sampling": SAMPLING,
+    "constraints": CONSTRAINTS,
     # The stage has room for 40 positions.
-    "generateTooMuch": order(1, 8),
+    "generateTooMuch": order(1, 8, CONSTRAINTS),
     "declined": report(1, 0, True, [0, 0, 0, 0, 0], [], []),
     "generate": order(2, 7),
     "generated": report(2, 35, False, [32, 600, 3, 1, 250], [], [7, 300]),

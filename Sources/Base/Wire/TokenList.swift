@@ -24,4 +24,6 @@ extension Limits {
     public static let stopTokenCount = 128
     /// The maximum size of the sampling settings.
     public static let samplingByteCount = 8_192
+    /// The maximum size of the stop strings and the grammar.
+    public static let constraintByteCount = 128 * 1_024
 }

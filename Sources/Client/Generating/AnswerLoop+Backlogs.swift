@@ -103,13 +103,9 @@ extension AnswerLoop {
             job.declined.count < Limits.chainedCount, let id = job.waiting.popFirst()
         {
             guard let entry = delegated.requests[id] else { continue }
-            // The workers would be paid for responses that the customer can't have.
-            let quota = entry.request.account?.remainingTokenCount ?? .max
-            guard job.places.isEmpty || job.submittedTokenCount + entry.tokenCount <= quota else {
+            guard job.admit(entry) else {
                 return job.waiting.insert(id, at: job.waiting.startIndex)
             }
-            job.submittedTokenCount += entry.tokenCount
-            entry.isSubmitted = true
             for (index, task) in entry.tasks.enumerated() {
                 let ticket = session.loop.with { node, now, _ in
                     node.backlogJobs.submit(task, to: job.id, at: now)
@@ -136,9 +132,7 @@ extension AnswerLoop {
     mutating func undelegate(_ id: ClientRequestID) -> DelegatedRequests.Request? {
         guard let entry = delegated.requests.removeValue(forKey: id) else { return nil }
         cancelTasks(of: entry)
-        if exchange(&entry.isSubmitted, with: false) {
-            entry.job.submittedTokenCount -= entry.tokenCount
-        }
+        entry.job.release(entry)
         requests[id] = entry.request
         entry.request.isDelegated = true
         return entry

@@ -1,4 +1,5 @@
 import Chats
+import Grammars
 import MeshNode
 import Primitives
 import Tasks
@@ -17,24 +18,27 @@ struct DelegatedRequests {
         let job: Job
         /// The prompts of its responses. The tokens take less memory as the tasks' parameters.
         private let prompts: [(prompt: TokenPrompt, parameters: [UInt8])]
+        /// The responses' grammar. Its matcher would take far more memory.
+        let grammar: Grammar?
         /// The tokens that it may well take of a quota.
         let tokenCount: Int
         /// The tickets of the open tasks, and the responses so far, both by the response's index.
         var tickets: [Int: UInt64] = [:]
         var responses: [Int: GenerationOutcome.Response] = [:]
-        var isSubmitted = false
+        fileprivate var isSubmitted = false
 
         init(
             _ request: RunningRequest, _ prompts: [TokenPrompt], _ tasks: [GenerationTask],
             _ residence: Residence?, in job: Job
         ) {
             (self.request, self.residence, self.job) = (request, residence, job)
+            grammar = prompts.first?.settings.grammar?.grammar
             tokenCount = tasks.reduce(0) {
                 $0 + $1.prompt.count + min($1.tokenLimit, Self.longResponseCount)
             }
             self.prompts = zip(prompts, tasks).map { prompt, task in
                 var bare = prompt
-                bare.ids = []
+                (bare.ids, bare.settings.grammar) = ([], nil)
                 return (bare, task.encoded)
             }
         }
@@ -45,6 +49,9 @@ struct DelegatedRequests {
             zip(prompts, tasks).map { entry, task in
                 var prompt = entry.prompt
                 prompt.ids = task.prompt
+                prompt.settings.grammar = grammar.flatMap {
+                    request.model?.grammars.matcher(for: $0)
+                }
                 return prompt
             }
         }
@@ -63,6 +70,9 @@ struct DelegatedRequests {
         /// How long a new job looks for workers: once it knows of nodes, and at most.
         private static let searchTimes = Interval.milliseconds(500)...Interval.seconds(5)
 
+        /// The compiled size of the different grammars of submitted requests, about 200 MB.
+        private static let grammarNodeLimit = 2_000_000
+
         let id: JobID
         /// The only peers that may see the requests, or nil for any.
         let allowedPeers: [NodeID]?
@@ -72,7 +82,10 @@ struct DelegatedRequests {
         var declined: ArraySlice<ClientRequestID> = []
         var places: [UInt64: AnswerPlace] = [:]
         /// The sum of the `tokenCount` of the requests that have been submitted, until they return.
-        var submittedTokenCount = 0
+        private var submittedTokenCount = 0
+        /// How many of those requests have each grammar, and the size of all these grammars.
+        private var grammars: [Grammar: Int] = [:]
+        private var grammarNodeCount = 0
         /// The requests that have left the job for chains, with those chains once they are known.
         var chained: [ClientRequestID: (request: Request, chain: [NodeID]?)] = [:]
         var trials = (wait: Backoff(trialWaits), nextAt: Instant.origin)
@@ -89,6 +102,32 @@ struct DelegatedRequests {
         /// Gives a new job more time, because the client has yet to hear from its peers.
         func extendSearch(at now: Instant) {
             search.end = min(now + Self.searchTimes.lowerBound, search.limit)
+        }
+
+        /// Counts a request as submitted, unless others have to return first.
+        func admit(_ entry: Request) -> Bool {
+            // The workers would be paid for responses that the customer can't have.
+            let quota = entry.request.account?.remainingTokenCount ?? .max
+            guard
+                places.isEmpty
+                    || submittedTokenCount + entry.tokenCount <= quota
+                        && grammarNodeCount < Self.grammarNodeLimit
+            else { return false }
+            (submittedTokenCount, entry.isSubmitted) = (
+                submittedTokenCount + entry.tokenCount, true
+            )
+            guard let grammar = entry.grammar else { return true }
+            if grammars[grammar] == nil { grammarNodeCount += grammar.nodeCount }
+            grammars[grammar, default: 0] += 1
+            return true
+        }
+
+        func release(_ entry: Request) {
+            guard exchange(&entry.isSubmitted, with: false) else { return }
+            submittedTokenCount -= entry.tokenCount
+            guard let grammar = entry.grammar, let count = grammars[grammar] else { return }
+            grammars[grammar] = count > 1 ? count - 1 : nil
+            if count == 1 { grammarNodeCount -= grammar.nodeCount }
         }
 
         var isEmpty: Bool { waiting.isEmpty && declined.isEmpty && places.isEmpty }
@@ -114,10 +153,14 @@ extension TokenPrompt {
     /// The task that generates the prompt's response, or nil if a worker could not do that alone.
     func task(for request: AnswerRequest, _ model: OpenedModel) -> GenerationTask? {
         let shape = model.text.shape
-        guard settings.grammar == nil, images.isEmpty, settings.likelihoodCount == nil,
-            !settings.keepsPromptLikelihoods, request.stopStrings.isEmpty,
-            request.reasoningTokenCount == nil,
-            model.text.stops(for: request, model.traits, promptIDs: ids) == nil,
+        let stops = model.text.stops(for: request, model.traits, promptIDs: ids)
+        // A worker can't tell reasoning, to which stop strings don't apply, from the response.
+        let mayReason = (stops as? ResponseStops)?.skipsReasoning == true
+        guard images.isEmpty, settings.likelihoodCount == nil, !settings.keepsPromptLikelihoods,
+            request.reasoningTokenCount == nil, stops == nil || stops is ResponseStops,
+            let constraints = Constraints.encode(
+                stopStrings: mayReason ? [] : settings.stopStrings,
+                grammar: settings.grammar?.grammar),
             let generation = try? Generation(
                 promptIDs: ids, settings: settings, vocabularySize: shape.vocabularySize,
                 contextLength: min(shape.contextLength, Limits.longCachePositionCount),
@@ -130,6 +173,7 @@ extension TokenPrompt {
             prompt: ids, tokenLimit: end - ids.count, stopIDs: settings.stopIDs,
             sampling: settings.sampling.encoded)
         (task.positionLimit, task.precision) = (generation.cachePositionCount, settings.precision)
+        task.constraints = constraints
         return task.isWithinLimits ? task : nil
     }
 }

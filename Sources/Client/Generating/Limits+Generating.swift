@@ -41,9 +41,6 @@ extension Limits {
     public static let halvedAnswerCount = 4
     /// How long a client waits for the other results of a batch from a stage on its own computer.
     static let batchResultTime = Interval.milliseconds(20)
-    /// The maximum number of grammars per model whose matcher states are cached for later
-    /// constrained responses. The least recently used is evicted.
-    public static let keptGrammarCount = 16
     /// With more responses queued or running, new ones draft tokens by prompt lookup only.
     public static let draftModelAnswerCount = 4
 }

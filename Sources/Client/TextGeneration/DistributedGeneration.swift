@@ -37,7 +37,11 @@ public final class DistributedGeneration {
     public var orderPolicy: OrderPolicy?
     /// The open order's totals so far and when they arrived, or nil while there is no order.
     private var order: (figures: GenerationProgress.Figures, at: Instant)?
-    /// Whether the request's chains have run a checked order, and so take nothing further.
+    /// The grammar, as orders carry it. This process looks for stop strings itself.
+    private lazy var constraints = Constraints.encode(
+        stopStrings: [], grammar: settings.grammar?.grammar)
+    /// Whether the request's chains take nothing further: they have run a checked order, or have
+    /// reported a token that the grammar rules out.
     private var isSpent = false
     /// The tokens that a stage has sampled and the response has not taken yet.
     private var reportedIDs: ArraySlice<Int> = []
@@ -561,7 +565,8 @@ extension DistributedGeneration {
         guard inFlight.isEmpty, waiting == nil, pace == .zero, privateLayers == nil,
             let stage = answer.chain.first?.node, stage != loop.node.id, stage != localNode,
             let next = orderPolicy?.order(
-                for: generation, as: request, on: stage, isBackground: isBackground, loop.node)
+                for: generation, as: request, on: stage, isBackground: isBackground, loop.node,
+                constraints: { constraints })
         else { return false }
         order = (GenerationProgress.Figures(), SystemClock.now())
         let vocabularySize = model.shape.vocabularySize
@@ -602,8 +607,9 @@ extension DistributedGeneration {
     /// none, or the response has ended. The caller takes them all before anything else.
     public func adoptToken() -> Bool {
         guard !isFinished, let id = reportedIDs.popFirst() else { return false }
-        generation.adopt(id, tell: write)
-        return true
+        if generation.adopt(id, tell: write) { return true }
+        (reportedIDs, order, orderPolicy, isSpent) = ([], nil, nil, true)
+        return false
     }
 }
 

@@ -3,6 +3,7 @@ import MeshNode
 import Pipelines
 import Primitives
 import Transformers
+import Wire
 
 /// Whether and how a response has another computer generate its tokens, if that computer runs all
 /// layers. The output is the same either way, but tokens then travel instead of activations, and
@@ -24,14 +25,17 @@ public struct OrderPolicy: Sendable {
     public init() {}
 
     /// The order that continues a response, or nil if its next tokens have to be sampled here.
+    ///
+    /// - Parameter constraints: Returns the encoded grammar.
     func order(
         for generation: Generation, as request: RequestID, on stage: NodeID, isBackground: Bool,
-        _ node: borrowing Node
+        _ node: borrowing Node, constraints: () -> [UInt8]?
     ) -> GenerationOrder? {
         let settings = generation.settings
-        guard settings.grammar == nil, settings.images.isEmpty, settings.likelihoodCount == nil,
+        guard settings.images.isEmpty, settings.likelihoodCount == nil,
             !settings.keepsPromptLikelihoods, node.acceptsOrder(request),
-            isBackground || !prefersNearbyChain || !node.isNearby(stage)
+            isBackground || !prefersNearbyChain || !node.isNearby(stage),
+            let constraints = constraints(), constraints.count <= Limits.constraintByteCount
         else { return nil }
         // The token that outgrows the KV cache needs no place in it.
         var end = min(generation.positionCountMaximum, generation.cachePositionCount + 1)
@@ -42,7 +46,7 @@ public struct OrderPolicy: Sendable {
             request, position: generation.acceptedCount, ids: generation.ids,
             promptCount: generation.promptCount, tokenLimit: end - generation.ids.count,
             stopIDs: settings.stopIDs, sampling: settings.sampling.encoded)
-        order.allowsDrafts = allowsDrafts
+        (order.allowsDrafts, order.constraints) = (allowsDrafts, constraints)
         if isBackground {
             order.reportCount =
                 hasTextStops ? Self.reportCounts.watched : Self.reportCounts.background

@@ -8,6 +8,8 @@ enum EngineSettings {
     static let promptSpeedup = 4
     /// The most memory that a sampler takes for each token of the vocabulary.
     static let samplerByteCount = 24
+    /// About the most memory that a grammar matcher's states and token masks take.
+    static let matcherByteCount = 10_000_000
     /// How long a request reads its disk cache before a batch gets its turn.
     static let restoreSliceTime = Interval.milliseconds(200)
 }

@@ -1,3 +1,4 @@
+import Grammars
 import Pipelines
 import Primitives
 package import Transformers
@@ -8,7 +9,7 @@ package import Transformers
 final class OrderedResponse: @unchecked Sendable {
     private let request: RequestID
     private let seat: Int
-    private let stopIDs: [Int]
+    private var constraints: Constraints?
     private let drafter: PromptLookup?
     private var generation: Generation
     /// The tokens that probably come next, by their positions, until one of them is wrong.
@@ -24,22 +25,23 @@ final class OrderedResponse: @unchecked Sendable {
     private var hasSampled = false
 
     /// Throws if an order does not suit the model.
-    init(_ order: GenerationOrder, shape: ModelShape) throws {
+    init(_ order: GenerationOrder, _ constraints: Constraints?, shape: ModelShape) throws {
         let end = order.ids.count + order.tokenLimit
-        // The stop tokens are left out, because the entry has to be sent the one that ends it.
-        var settings = GenerationSettings(
-            sampling: try SamplingSettings(decoding: order.sampling),
-            maximumTokenCount: end - order.promptCount)
+        var settings = try GenerationSettings(
+            orderedWith: order.sampling, constraints, stopIDs: order.stopIDs,
+            tokenCount: end - order.promptCount)
         settings.fitSteps(toHiddenSize: shape.rowSize)
         generation = try Generation(
             promptIDs: Array(order.ids[..<order.promptCount]), settings: settings,
             vocabularySize: shape.vocabularySize, contextLength: end)
+        var constraints = constraints
         for id in order.ids[order.promptCount...] {
-            guard id < shape.vocabularySize else { throw GenerationError.unknownToken(id) }
-            generation.adopt(id) { _ in true }
+            guard generation.adopt(id, tell: { constraints?.read($0) ?? true }),
+                generation.finishReason == nil
+            else { throw GenerationError.unknownToken(id) }
         }
         generation.skip(order.position)
-        (request, seat, stopIDs) = (order.request, order.seat, order.stopIDs)
+        (request, seat, self.constraints) = (order.request, order.seat, constraints)
         expectedIDs =
             order.expectedIDs.isEmpty ? [] : (order.ids + order.expectedIDs)[order.ids.count...]
         (knownCount, drafter) = (order.ids.count, order.allowsDrafts ? PromptLookup() : nil)
@@ -49,6 +51,7 @@ final class OrderedResponse: @unchecked Sendable {
     /// The number of positions whose keys and values are final.
     var position: Int { generation.acceptedCount }
     var isFinished: Bool { generation.finishReason != nil }
+    var matcher: GrammarMatcher? { generation.matcher }
 
     /// Embeds the tokens of the next step. Returns nil if the response can't go on here.
     ///
@@ -92,7 +95,7 @@ final class OrderedResponse: @unchecked Sendable {
                 figures.logitSum &+= logits[index].bitPattern
             }
         }
-        generation.accept(rows, logits: logits, at: now) { [stopIDs] in !stopIDs.contains($0) }
+        generation.accept(rows, logits: logits, at: now) { constraints?.read($0) ?? true }
     }
 
     func takeProgress(isLast: Bool, addedTime: Interval = .zero) -> StageResult {
@@ -102,7 +105,7 @@ final class OrderedResponse: @unchecked Sendable {
         figures.draftedCount = generation.draftedCount
         figures.acceptedCount = generation.heldDraftCount
         figures.plainMicroseconds = Int(generation.plainStepTime.microseconds)
-        progress.figures = figures
+        (progress.figures, progress.isFinished) = (figures, isFinished)
         return .generated(request, seat: seat, progress)
     }
 }

@@ -1,4 +1,5 @@
 import CLinux
+import Grammars
 public import Pipelines
 public import Platform
 public import Primitives
@@ -100,6 +101,8 @@ public final class StageEngine: Sendable {
         var restoration: Restoration?
         /// Set while the engine generates the request's tokens itself.
         var response: OrderedResponse?
+        /// An order that waits for its constraints to be compiled.
+        var pendingOrder: GenerationOrder?
         /// The input activations of the latest tokens that a prefix cache hit skipped and that the
         /// recurrent layers have not processed yet.
         var lateRows: [UInt8] = []
@@ -199,6 +202,7 @@ public final class StageEngine: Sendable {
         var retimedModels: [Digest] = []
         var scheduler = BatchScheduler()
         var turn = DecodingTurn()
+        var matchers = MatcherCache()
         /// The time until which the next batch is delayed so that steps of other requests can join
         /// it; nil if it is not delayed.
         var heldUntil: Instant?
@@ -512,7 +516,7 @@ extension StageEngine {
             } else {
                 answers += shareRows(&state) + state.takeUnknown()
                 state.queue.yielding = nil
-                switch mayDelay ? plan(&state) : .run(limit: .max) {
+                switch plan(&state, mayDelay: mayDelay) {
                 case .wait(let until): held = until
                 case .run(let limit): answers += runBatch(&state, shortLimit: limit)
                 }
@@ -539,11 +543,13 @@ extension StageEngine {
 
     /// Decides whether a stage's waiting steps run now, or are delayed so that steps of other
     /// requests can join the batch.
-    private func plan(_ state: inout State) -> BatchScheduler.Plan {
-        guard pool.abandonMoment == .never else { return .run(limit: .max) }
+    private func plan(_ state: inout State, mayDelay: Bool) -> BatchScheduler.Plan {
+        if let end = state.queue.restEnd(at: clock()) { return .wait(until: end) }
+        guard mayDelay, pool.abandonMoment == .never else { return .run(limit: .max) }
         if state.turn.end > .origin, let prompt = state.yieldingPrompt(at: clock()) {
             state.queue.yielding = prompt
-            return state.queue.entries.count > 1 ? .run(limit: .max) : .wait(until: state.turn.end)
+            let hasWork = !state.queue.nextBatch(at: clock()).isEmpty
+            return hasWork ? .run(limit: .max) : .wait(until: state.turn.end)
         }
         guard let group = state.queue.onlyGroup,
             let layerCount = state.models[group.model]?.forward.shape.layerCount
@@ -618,9 +624,10 @@ extension StageEngine {
             step.request, rowCount: step.rowCount, group: group, at: cameAt)
         let digests = cache.addKeys(of: step, joins: joins, in: state.pool)
         state.queue.add(
-            step, group: group, place: cache.place, hasExperts: cache.hasExperts, digests: digests,
-            isIndivisible: joins?.contains(true) == true, stops: cache.blocks?.stops(in: step) ?? []
-        )
+            step, group: group, place: cache.place, isOrdered: cache.response != nil,
+            hasExperts: cache.hasExperts, digests: digests,
+            isIndivisible: joins?.contains(true) == true,
+            stops: cache.blocks?.stops(in: step) ?? [], at: cameAt)
         return nil
     }
 
@@ -640,7 +647,7 @@ extension StageEngine {
 
     private func runBatch(_ state: inout State, shortLimit: Int) -> [StageResult] {
         state.queue.partRowCount = partRowCount(state)
-        let parts = state.queue.nextBatch(shortLimit: shortLimit)
+        let parts = state.queue.nextBatch(shortLimit: shortLimit, at: clock())
         let caches = parts.compactMap { state.caches[state.queue.entries[$0.index].step.request] }
         guard let lead = caches.first else { return [] }
         precondition(caches.count == parts.count, "closing a request removes its steps")
@@ -688,7 +695,7 @@ extension StageEngine {
             offset = end
         }
         let end = clock()
-        state.queue.note(parts, outputs: outputs, microseconds: end.since(start).microseconds)
+        state.queue.note(parts, outputs: outputs, took: end.since(start), at: end)
         state.noteTurn(parts, took: end.since(start), at: end)
         state.counters.batchesRun += 1
         state.counters.rowsRun += UInt64(rowCount)

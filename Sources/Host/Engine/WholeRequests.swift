@@ -1,3 +1,4 @@
+import Grammars
 public import Pipelines
 public import Platform
 public import Primitives
@@ -28,24 +29,50 @@ final class LoadedHead: @unchecked Sendable {
 /// Whatever goes wrong ends the order early and leaves the KV cache valid. The entry then goes on
 /// with steps, and so meets a lasting fault where it is handled for every request.
 extension StageEngine {
-    /// Starts an order. Its progress comes from `runRound`. Call this on the compute thread.
+    /// Starts an order, or keeps it for `resume` if it has constraints. Its progress comes from
+    /// `runRound`. Call this on the compute thread.
     ///
     /// - Returns: whether the caller has to `install` the model's embedding and output head.
     public func begin(_ order: GenerationOrder) -> Bool {
         state.withLock { state in
-            guard let cache = state.caches[order.request], let loaded = state.models[cache.model],
-                cache.kvCache.layers == cache.forward.shape.layers,
-                let response = try? OrderedResponse(order, shape: cache.forward.shape)
-            else {
-                state.untold.append(.declining(order))
-                return false
+            guard !order.constraints.isEmpty, let cache = state.caches[order.request] else {
+                return begin(order, constraints: nil, &state)
             }
-            let isAsked = state.caches.values.contains { $0.awaitsHead(of: cache.model) }
-            cache.response = response
-            guard let head = loaded.head, !head.isLost else { return !isAsked }
-            start(order.request, with: head, &state)
+            cache.pendingOrder = order
             return false
         }
+    }
+
+    /// Starts an order that `begin` has kept, or declines it if its constraints have failed to
+    /// compile. Returns the same as `begin`.
+    package func resume(_ order: GenerationOrder, with constraints: Constraints?) -> Bool {
+        state.withLock { state in
+            guard let cache = state.caches[order.request], cache.pendingOrder == order else {
+                return false
+            }
+            cache.pendingOrder = nil
+            var constraints = constraints
+            constraints?.reuseMasks(of: state.matchers)
+            return begin(order, constraints: constraints, &state)
+        }
+    }
+
+    private func begin(_ order: GenerationOrder, constraints: Constraints?, _ state: inout State)
+        -> Bool
+    {
+        guard let cache = state.caches[order.request], let loaded = state.models[cache.model],
+            cache.kvCache.layers == cache.forward.shape.layers,
+            order.constraints.isEmpty || constraints != nil,
+            let response = try? OrderedResponse(order, constraints, shape: cache.forward.shape)
+        else {
+            state.untold.append(.declining(order))
+            return false
+        }
+        let isAsked = state.caches.values.contains { $0.awaitsHead(of: cache.model) }
+        cache.response = response
+        guard let head = loaded.head, !head.isLost else { return !isAsked }
+        start(order.request, with: head, &state)
+        return false
     }
 
     /// Gives a model the embedding and output head for which `begin` has asked. Nil, if the store
@@ -63,6 +90,9 @@ extension StageEngine {
     /// Ends a request's order after its current step.
     public func halt(_ id: RequestID) {
         state.withLock { state in
+            if let order = state.caches[id]?.pendingOrder.take() {
+                state.untold.append(.declining(order))
+            }
             guard let response = state.caches[id]?.response else { return }
             response.isHalted = true
             if response.head == nil { start(id, with: nil, &state) }
@@ -96,6 +126,7 @@ extension StageEngine {
         -> [StageResult]
     {
         guard let response = state.caches[id]?.response.take() else { return [] }
+        if let matcher = response.matcher { state.matchers.keep(matcher) }
         // A migration would otherwise take rejected drafts along.
         guard response.isFinished || state.takeBack(id, to: response.position) else {
             return [.cacheDropped(id)]
@@ -161,12 +192,13 @@ extension StageEngine.RequestCache {
 }
 
 extension StageEngine.State {
-    /// The memory that orders take besides their KV caches: the output heads, and their samplers.
+    /// The memory that orders take besides their KV caches: output heads, samplers and matchers.
     fileprivate var orderByteCount: Int {
         var (heads, byteCount) = ([LoadedHead](), 0)
         for cache in caches.values {
             guard let head = cache.response?.head else { continue }
             byteCount += EngineSettings.samplerByteCount * cache.forward.shape.vocabularySize
+            if cache.response?.matcher != nil { byteCount += EngineSettings.matcherByteCount }
             if !heads.contains(where: { $0 === head }) { heads.append(head) }
         }
         return heads.reduce(byteCount) { $0 + $1.byteCount }

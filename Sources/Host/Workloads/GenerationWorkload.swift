@@ -45,10 +45,16 @@ public struct GenerationWorkload: Workload {
         throws -> [Int]?
     {
         guard task.positionLimit <= model.shape.contextLength else { return nil }
-        // The stop tokens are left out, because the one that ends the response is part of it.
-        let settings = GenerationSettings(
-            sampling: try SamplingSettings(decoding: task.sampling),
-            maximumTokenCount: task.tokenLimit)
+        var constraints: Constraints?
+        if !task.constraints.isEmpty {
+            var compiler = ConstraintCompiler(try model.ends.makeVocabulary())
+            // A worker with cached masks may have finished what a new matcher would give up.
+            compiler.effortLimit = .max
+            constraints = try compiler.compile(task.constraints)
+        }
+        let settings = try GenerationSettings(
+            orderedWith: task.sampling, constraints, stopIDs: task.stopIDs,
+            tokenCount: task.tokenLimit)
         var generation = try Generation(
             promptIDs: task.prompt, settings: settings, vocabularySize: model.shape.vocabularySize,
             contextLength: task.prompt.count + task.tokenLimit,
@@ -56,8 +62,10 @@ public struct GenerationWorkload: Workload {
         var run = LocalRun(
             model, kernels: context.kernels, positionCount: task.positionLimit,
             rowCountMaximum: settings.prefillRowCount, precision: task.precision)
-        run.run(&generation, pool: control) { !task.stopIDs.contains($0) && !control.isAbandoned }
+        run.run(&generation, pool: control) {
+            constraints?.read($0) != false && !control.isAbandoned
+        }
         let tokens = Array(generation.answerIDs)
-        return task.isComplete(with: tokens) && !control.isAbandoned ? tokens : nil
+        return task.mayEnd(with: tokens) && !control.isAbandoned ? tokens : nil
     }
 }

@@ -44,7 +44,7 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
 
     public init(stringLiteral text: String) { self = .literal(text) }
 
-    private init(part: Part) { self.part = part }
+    init(part: Part) { self.part = part }
 
     /// A grammar that matches exactly the given text.
     public static func literal(_ text: String) -> Grammar {

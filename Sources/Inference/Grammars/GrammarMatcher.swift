@@ -14,6 +14,11 @@ public struct GrammarMatcher: Hashable, Sendable {
     private var state: Int32
     private var allowed: [Int32: AllowedTokens] = [:]
     private var allowedByteCount = 0
+    /// The most grammar positions to visit for one token mask, if the grammar is a stranger's.
+    package var effortLimit = Int.max
+    /// Whether a matcher with such a limit has given up a mask, because it took too long or might
+    /// differ from another computer's. The empty mask in its place must not end a response.
+    package private(set) var isExhausted = false
 
     public init(_ grammar: Grammar, _ vocabulary: GrammarVocabulary) {
         self.grammar = grammar
@@ -27,6 +32,15 @@ public struct GrammarMatcher: Hashable, Sendable {
     /// Returns the token mask for constrained decoding: the tokens that the grammar allows next.
     /// EOS tokens are included exactly when the text may end.
     public mutating func allowedIDs() -> TokenSet {
+        states.effortLeft = effortLimit
+        let found = mask()
+        let isWithinLimit = exchange(&states.effortLeft, with: .max) >= 0
+        guard effortLimit != .max, !isWithinLimit || states.isIncomplete else { return found }
+        isExhausted = true
+        return TokenSet(tokenCount: vocabulary.tokenCount)
+    }
+
+    private mutating func mask() -> TokenSet {
         if let known = allowed[state] { return known.set(vocabulary) }
         forgetIfFull()
         let state = states.representative(
@@ -35,6 +49,7 @@ public struct GrammarMatcher: Hashable, Sendable {
         let length = states.room(in: state).map { min($0, Limits.plainTokenLength) }
         let plain = length.map { (length: $0, set: vocabulary.plain[$0]) }
         let found = find(from: state, plain: plain?.set)
+        guard states.effortLeft >= 0 else { return found }
         let kept = AllowedTokens(found, plain: plain)
         if allowedByteCount + kept.byteCount > Limits.allowedTokensByteCount {
             allowed = [:]
@@ -134,7 +149,7 @@ public struct GrammarMatcher: Hashable, Sendable {
     /// Resets the matcher to the start of its grammar for a new response, keeping the cached
     /// automaton states.
     public mutating func restart() {
-        ids = []
+        (ids, isExhausted) = ([], false)
         state = states.start
     }
 

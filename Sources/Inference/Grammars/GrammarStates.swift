@@ -53,6 +53,12 @@ struct GrammarStates: Sendable {
     /// -1 if it has not been computed.
     private var transitions: [Int32] = []
     private(set) var start = GrammarStates.dead
+    /// The number of places in all states.
+    private var placeCount = 0
+    /// How many more places may be visited to find transitions. Below zero, unknown ones are dead.
+    var effortLeft = Int.max
+    /// Whether a state lacks some of its places. Which ones depends on what was cached before.
+    private(set) var isIncomplete = false
 
     init(_ program: GrammarProgram, start: Int) {
         nodes = program.nodes
@@ -106,6 +112,7 @@ struct GrammarStates: Sendable {
         let old = states[Int(state)]
         var places: [Place] = []
         for place in old.places {
+            guard effortLeft >= 0 else { return state }
             let frame = representative(ofFrame: place.frame, byteCount: byteCount)
             places.append(Place(node: place.node, frame: frame))
         }
@@ -116,17 +123,27 @@ struct GrammarStates: Sendable {
     }
 
     private mutating func representative(ofFrame number: Int32, byteCount: Int) -> Int32 {
-        guard number != 0 else { return 0 }
-        let old = frames[Int(number)]
-        var frame = old
-        frame.parent = representative(ofFrame: old.parent, byteCount: byteCount)
-        if old.count > 0, let bounds = bounds(of: old) {
-            let left = (bounds.maximum ?? .max) - Int(old.count)
-            if Int(old.count) > bounds.minimum, left > byteCount + bounds.reserve {
-                frame.count = Int32(clamping: bounds.minimum)
-            }
+        // A text can nest more deeply than a thread's stack would allow calls to.
+        var (chain, next) = ([Int32](), number)
+        while next != 0 {
+            chain.append(next)
+            next = frames[Int(next)].parent
         }
-        return frame == old ? number : self.number(of: frame)
+        effortLeft -= chain.count
+        var parent: Int32 = 0
+        for number in chain.reversed() {
+            let old = frames[Int(number)]
+            var frame = old
+            frame.parent = parent
+            if old.count > 0, let bounds = bounds(of: old) {
+                let left = (bounds.maximum ?? .max) - Int(old.count)
+                if Int(old.count) > bounds.minimum, left > byteCount + bounds.reserve {
+                    frame.count = Int32(clamping: bounds.minimum)
+                }
+            }
+            parent = frame == old ? number : self.number(of: frame)
+        }
+        return parent
     }
 
     private func bounds(of frame: Frame) -> TextBounds? {
@@ -184,6 +201,8 @@ struct GrammarStates: Sendable {
     }
 
     private mutating func find(_ state: Int32, _ byte: UInt8) -> Int32 {
+        effortLeft -= states[Int(state)].places.count
+        guard effortLeft >= 0 else { return Self.dead }
         var places: [Place] = []
         for place in states[Int(state)].places {
             guard case .step(let edges) = nodes[Int(place.node)] else { continue }
@@ -201,6 +220,7 @@ struct GrammarStates: Sendable {
         let number = Int32(states.count)
         stateNumbers[state] = number
         states.append(state)
+        placeCount += state.places.count
         transitions += repeatElement(-1, count: classCount)
         return number
     }
@@ -254,6 +274,8 @@ struct GrammarStates: Sendable {
                 }
             }
         }
+        effortLeft -= seen.count
+        if seen.count == Limits.grammarPlaceCount { isIncomplete = true }
         state.places.sort { ($0.node, $0.frame) < ($1.node, $1.frame) }
         return number(of: state)
     }
@@ -348,7 +370,7 @@ extension GrammarStates {
 extension GrammarStates {
     var isFull: Bool {
         transitions.count > Limits.grammarTransitionCount
-            || frames.count > Limits.grammarFrameCount
+            || placeCount > Limits.grammarTransitionCount || frames.count > Limits.grammarFrameCount
             || progressWordCount > Limits.grammarFrameCount
     }
 
@@ -359,7 +381,7 @@ extension GrammarStates {
         (progresses, progressNumbers, progressWordCount) = ([], [:], 0)
         frames.removeSubrange(1...)
         frameNumbers = [:]
-        states = []
+        (states, placeCount) = ([], 0)
         stateNumbers = [:]
         transitions = []
         begin()

@@ -8,6 +8,8 @@ extension Limits {
     /// The maximum size of a grammar matcher's cache of the tokens allowed in each state. Beyond it
     /// they are recomputed.
     public static let allowedTokensByteCount = 2_000_000
+    /// The number of a model's recent grammars whose matchers are kept.
+    public static let keptGrammarCount = 16
     /// The maximum number of nodes in the automaton compiled from a JSON Schema. Larger schemas are
     /// rejected.
     public static let grammarNodeCount = 100_000

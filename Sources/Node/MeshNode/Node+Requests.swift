@@ -279,7 +279,6 @@ extension Node {
     }
 
     private mutating func noteStage(_ work: StageWork, at now: Instant) {
-        backlogRunner.isDue = true
         switch work {
         case .openCache(let offer):
             blockFetcher.stageOpened()

@@ -22,8 +22,9 @@ public struct GenerationOrder: Hashable, Sendable {
     /// Whether the stage may use speculative decoding.
     public var allowsDrafts = true
     public var stopIDs: [Int]
-    /// The sampling settings, which only the drivers read.
+    /// The sampling settings, and any stop strings and grammar. Only the drivers read them.
     public var sampling: [UInt8]
+    public var constraints: [UInt8] = []
     /// The tokens that will probably come next, to be verified as drafts. They are not on the wire.
     public var expectedIDs: [Int] = []
 
@@ -47,6 +48,7 @@ public struct GenerationOrder: Hashable, Sendable {
         reportCount = try reader.readCount(limit: Limits.unreportedPositionCount)
         allowsDrafts = try reader.readUInt8() & 1 != 0
         sampling = try reader.readBlob(limit: Limits.samplingByteCount)
+        constraints = try reader.readBlob(limit: Limits.constraintByteCount)
         stopIDs = try reader.readTokens(limit: Limits.stopTokenCount)
         ids = try reader.readTokens(limit: Limits.positionCount)
         try reader.finish()
@@ -64,6 +66,7 @@ public struct GenerationOrder: Hashable, Sendable {
         }
         writer.write(UInt8(allowsDrafts ? 1 : 0))
         writer.writeBlob(sampling)
+        writer.writeBlob(constraints)
         writer.write(tokens: stopIDs)
         writer.write(tokens: ids)
         return writer.bytes
@@ -96,6 +99,8 @@ public struct GenerationProgress: Hashable, Sendable {
     public var figures = Figures()
     /// Whether the stage has ended the order, and waits for a step or another order.
     public var isLast: Bool
+    /// Whether the response has ended too. That is not on the wire.
+    public var isFinished = false
 
     public init(position: Int, isLast: Bool) { (self.position, self.isLast) = (position, isLast) }
 }

@@ -58,8 +58,6 @@ public struct StageServer: ~Copyable {
 
     /// The number of inference requests for which this node is running a stage.
     public var stageCount: Int { requests.count }
-    /// Whether somebody waits for one of the stages.
-    public var hasLiveStage: Bool { requests.values.contains { !$0.place.isBackground } }
 
     /// The entry of each request for which this node is running a stage.
     public var entries: [NodeID] { requests.keys.map(\.entry) }

@@ -5,7 +5,8 @@ package import Primitives
 /// Short steps go first, so that no client's next token waits for another's long prompt. Long steps
 /// run in chunks, and a step that several batches have skipped leads the next one. Clients get
 /// equal shares of each batch, however many requests each has. Background prompts come last, and
-/// take only small chunks while the stage has an interactive request.
+/// take only small chunks while the stage has an interactive request. The steps of background
+/// orders, for which no other computer waits, then only fill what it leaves.
 package struct StepQueue: Sendable {
     /// A step that is waiting at a stage, and how many of its tokens have run.
     package struct Entry: Sendable {
@@ -15,6 +16,9 @@ package struct StepQueue: Sendable {
         /// of a stage's batches.
         var network: UInt64
         var isBackground: Bool
+        /// Whether the step belongs to a background order.
+        var isFiller: Bool
+        var cameAt: Instant
         /// Whether a background prompt runs in small chunks even beside other background requests.
         var isChunked: Bool
         /// The prefix cache key for each token of a waiting step: the hash of the request's
@@ -92,6 +96,7 @@ package struct StepQueue: Sendable {
     private var stepShare = Int.max
     private var hasInteractive = false
     private var requestCount = 0
+    private var fillerShare = FillerShare()
     /// The most tokens of one long step in a batch.
     package var partRowCount = PipelineSettings.batchFillRowCount
     /// A request whose step stays out of the next batch.
@@ -99,16 +104,20 @@ package struct StepQueue: Sendable {
 
     package init() {}
 
-    /// - Parameter hasExperts: Whether the model is sparse, which makes small chunks slow.
+    /// - Parameters:
+    ///   - isOrdered: Whether the stage has made the step itself, for an order.
+    ///   - hasExperts: Whether the model is sparse, which makes small chunks slow.
     package mutating func add(
-        _ step: Step, group: StepGroup, place: Place, hasExperts: Bool = false,
-        digests: [Digest] = [], isIndivisible: Bool = false, stops: [Int] = []
+        _ step: Step, group: StepGroup, place: Place, isOrdered: Bool = false,
+        hasExperts: Bool = false, digests: [Digest] = [], isIndivisible: Bool = false,
+        stops: [Int] = [], at now: Instant = .origin
     ) {
         let isPartial = group.layers.lower > 0 || !step.isLast
         entries.append(
             Entry(
                 step: step, group: group, network: place.party.network,
-                isBackground: place.isBackground,
+                isBackground: place.isBackground, isFiller: isOrdered && place.isBackground,
+                cameAt: now,
                 isChunked: isPartial && place.terms.loadLimit != nil && !hasExperts,
                 digests: digests, isIndivisible: isIndivisible, stops: stops))
     }
@@ -118,13 +127,16 @@ package struct StepQueue: Sendable {
         let networkCount = Set(places.map(\.party.network)).count
         requestCount = places.count
         hasInteractive = places.contains { !$0.isBackground }
+        if !hasInteractive { fillerShare.rest() }
         stepShare = networkCount > 1 ? max(1, Limits.sharedBatchStepCount / networkCount) : .max
     }
 
     /// The indexes of the waiting steps that may join the next batch without exceeding the fair
     /// share of their client's network: the interactive ones, then the others, in order of arrival.
     private var admitted: [Int] {
-        let all = entries.indices.filter { entries[$0].step.request != yielding }
+        let all = entries.indices.filter {
+            entries[$0].step.request != yielding && !fills(entries[$0])
+        }
         let ready =
             all.filter { !entries[$0].isBackground } + all.filter { entries[$0].isBackground }
         guard ready.count > stepShare else { return ready }
@@ -135,6 +147,9 @@ package struct StepQueue: Sendable {
             return counts[kind][network, default: 0] <= stepShare
         }
     }
+
+    /// Whether a step only gets what live requests leave.
+    private func fills(_ entry: Entry) -> Bool { hasInteractive && entry.isFiller }
 
     /// Applies a change to each of a stage's waiting steps, then dequeues and returns those with no
     /// tokens left to run.
@@ -170,7 +185,33 @@ package struct StepQueue: Sendable {
     /// layers and each belong to a different request.
     ///
     /// - Parameter shortLimit: the maximum number of short (decoding) steps.
-    package func nextBatch(shortLimit: Int = .max) -> [Part] {
+    package func nextBatch(shortLimit: Int = .max, at now: Instant = .origin) -> [Part] {
+        var parts = admittedParts(shortLimit: shortLimit)
+        guard hasInteractive, parts.allSatisfy({ entries[$0.index].isShort }) else { return parts }
+        let room = fillerShare.rowCount(beside: parts.reduce(0) { $0 + $1.rowCount }, at: now)
+        var rowCount = 0
+        for (index, entry) in entries.enumerated() where rowCount < room && entry.isFiller {
+            guard entry.step.request != yielding,
+                entry.group == entries[parts.first?.index ?? index].group
+            else { continue }
+            // A short step is never split, so the first may exceed the room.
+            let next = part(index, room: entry.isShort ? .max : room - rowCount)
+            guard rowCount == 0 || rowCount + next.rowCount <= room else { continue }
+            parts.append(next)
+            rowCount += next.rowCount
+        }
+        return parts
+    }
+
+    /// Until when the stage waits for a live step, if it has only fillers and no time for them.
+    package func restEnd(at now: Instant) -> Instant? {
+        guard !entries.isEmpty, entries.allSatisfy(fills),
+            fillerShare.rowCount(beside: 0, at: now) == 0
+        else { return nil }
+        return fillerShare.idleAt
+    }
+
+    private func admittedParts(shortLimit: Int) -> [Part] {
         let admitted = admitted
         guard let lead = lead(among: admitted) else { return [] }
         var parts = [part(lead, room: .max)]
@@ -233,17 +274,20 @@ package struct StepQueue: Sendable {
     }
 
     /// The model and layers that all waiting steps use; nil unless they all use the same ones and
-    /// are all short (decoding) steps.
+    /// are all short (decoding) steps. Those that only fill a batch don't count.
     package var onlyGroup: StepGroup? {
-        guard let group = entries.first?.group,
-            entries.allSatisfy({ $0.isShort && $0.group == group })
+        guard let group = entries.first(where: { !fills($0) })?.group,
+            entries.allSatisfy({ $0.isShort && $0.group == group || fills($0) })
         else { return nil }
         return group
     }
 
     /// Distributes a finished batch's output and compute time to the waiting steps that took part
     /// in it.
-    package mutating func note(_ parts: [Part], outputs: [[UInt8]], microseconds: UInt64) {
+    package mutating func note(
+        _ parts: [Part], outputs: [[UInt8]], took time: Interval, at now: Instant
+    ) {
+        if hasInteractive { noteFillers(among: parts, took: time, at: now) }
         let rowCount = max(1, parts.reduce(0) { $0 + $1.rowCount })
         for index in admitted { entries[index].passedCount += 1 }
         for (part, output) in zip(parts, outputs) {
@@ -251,7 +295,19 @@ package struct StepQueue: Sendable {
             entries[part.index].passedCount = 0
             // Each step is charged for its share of the batch's tokens.
             entries[part.index].microseconds +=
-                microseconds * UInt64(part.rowCount) / UInt64(rowCount)
+                time.microseconds * UInt64(part.rowCount) / UInt64(rowCount)
         }
+    }
+
+    private mutating func noteFillers(among parts: [Part], took time: Interval, at now: Instant) {
+        let live = parts.map { entries[$0.index] }.filter { !$0.isFiller }
+        guard let cameAt = live.map(\.cameAt).min() else {
+            return fillerShare.filled(in: time, at: now)
+        }
+        guard live.allSatisfy(\.isShort) else { return fillerShare.prefilled(at: now) }
+        let fillerCount = parts.reduce(0) { $0 + (entries[$1.index].isFiller ? $1.rowCount : 0) }
+        fillerShare.decoded(
+            parts.reduce(-fillerCount) { $0 + $1.rowCount }, fillerCount: fillerCount,
+            cameAt: cameAt, in: time, at: now)
     }
 }

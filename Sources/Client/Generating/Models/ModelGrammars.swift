@@ -5,6 +5,7 @@ import Primitives
 import Synchronization
 import TextGeneration
 import Tokenizers
+import Transformers
 
 /// Caches one model's recent grammars for constrained decoding, and their matchers. Matchers
 /// compute token masks lazily and keep them, so a repeated JSON schema starts without delay.
@@ -15,9 +16,8 @@ final class ModelGrammars: Sendable {
     /// The model's vocabulary, indexed for constrained decoding. It is built on first use, because
     /// most models never get such a request.
     private let vocabulary = Mutex<GrammarVocabulary?>(nil)
-    /// The cached grammar matchers for constrained decoding, most recently used last. Their lock
-    /// must be held briefly, because the node's event loop waits for it.
-    private let matchers = Mutex<[GrammarMatcher]>([])
+    /// This lock must be held briefly, because the node's event loop waits for it.
+    private let matchers = Mutex(MatcherCache())
 
     /// The process-wide thread that compiles constrained-decoding grammars for all models. Nil if
     /// the thread could not be created.
@@ -69,34 +69,16 @@ final class ModelGrammars: Sendable {
     /// Returns a constrained-decoding matcher at the start of a grammar, with any token masks that
     /// earlier responses computed.
     func matcher(for grammar: Grammar) -> GrammarMatcher {
-        let known = matchers.withLock { $0.first { $0.grammar == grammar } }
-        if let known { return known }
         let vocabulary = vocabulary.withLock { vocabulary in
-            let made = vocabulary ?? makeVocabulary()
+            let made = vocabulary ?? GrammarVocabulary(model.tokenizer)
             vocabulary = made
             return made
         }
-        return GrammarMatcher(grammar, vocabulary)
+        return matchers.withLock { $0.matcher(for: grammar, vocabulary) }
+            ?? GrammarMatcher(grammar, vocabulary)
     }
 
     /// Caches a grammar matcher with the token masks it has computed, for later responses that use
     /// the same grammar.
-    func keep(_ matcher: GrammarMatcher) {
-        var matcher = matcher
-        matcher.restart()
-        matchers.withLock { matchers in
-            matchers.removeAll { $0.grammar == matcher.grammar }
-            matchers.append(matcher)
-            if matchers.count > Limits.keptGrammarCount { matchers.removeFirst() }
-        }
-    }
-
-    private func makeVocabulary() -> GrammarVocabulary {
-        let tokenizer = model.tokenizer
-        return GrammarVocabulary(
-            tokens: tokenizer.model.tokens.indices.map {
-                tokenizer.bytes(of: $0, skipSpecial: true)
-            },
-            endIDs: model.stopIDs)
-    }
+    func keep(_ matcher: GrammarMatcher) { matchers.withLock { $0.keep(matcher) } }
 }

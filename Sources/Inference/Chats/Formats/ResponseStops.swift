@@ -21,6 +21,8 @@ public struct ResponseStops: TextStops {
     private var buffer: [UInt8] = []
 
     public var found: String? { stops.found }
+    /// Whether the model may reason, so that a stop string does not count everywhere.
+    package var skipsReasoning: Bool { form != nil }
 
     /// Creates a stop string matcher for the response of `model` to a prompt that ends with
     /// `promptEnd`.

@@ -281,8 +281,9 @@ public struct Generation: Sendable {
             guard admit(rowLogits) else { return }
             let allowed = matcher?.allowedIDs()
             if let allowed, allowed.isEmpty {
-                // No token in the vocabulary can continue the grammar.
-                finishReason = .length
+                // Unless the matcher has given up, no token can continue the grammar.
+                if matcher?.isExhausted == true { failure = .invalidSetting("grammar") }
+                if failure == nil { finishReason = .length }
                 break
             }
             let id =
@@ -312,6 +313,7 @@ public struct Generation: Sendable {
     /// Adds a sampled token to the response, or returns false if it is a stop token.
     private mutating func append(_ id: Int, tell: (Int) -> Bool) -> Bool {
         guard !settings.stopIDs.contains(id), matcher?.ends(with: id) != true else {
+            if settings.keepsStopToken { ids.append(id) }
             finishReason = .stop
             return false
         }
@@ -323,11 +325,17 @@ public struct Generation: Sendable {
     }
 
     /// Takes the next token from elsewhere, where all positions before it have been computed. No
-    /// step may be in flight.
-    public mutating func adopt(_ id: Int, tell: (Int) -> Bool) {
-        precondition(!hasEnded && (0..<vocabularySize).contains(id))
+    /// step may be in flight. Returns false if the vocabulary or the grammar rules the token out.
+    @discardableResult
+    public mutating func adopt(_ id: Int, tell: (Int) -> Bool) -> Bool {
+        precondition(!hasEnded)
+        let isAllowed =
+            matcher?.ends(with: id) == true
+            ? matcher?.mayEnd == true : matcher?.allowedCount(of: [id]) != 0
+        guard isAllowed, (0..<vocabularySize).contains(id) else { return false }
         _ = append(id, tell: tell)
         skip(ids.count - 1)
+        return true
     }
 
     /// Goes on after so many positions, which are in the KV caches already. No step may be in

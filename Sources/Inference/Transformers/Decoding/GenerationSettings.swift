@@ -11,6 +11,8 @@ public struct GenerationSettings: Hashable, Sendable {
     public var maximumTokenCount: Int
     /// The tokens that end the response. They are not included in it.
     public var stopIDs: [Int]
+    /// Whether the stop token is included after all, for another computer that has to see it.
+    var keepsStopToken = false
     /// The stop strings that end a response. The response is cut off just before the match.
     public var stopStrings: [String]
     /// The prefill chunk size in tokens, at least 1. Affects speed but never the output.
@@ -42,6 +44,17 @@ public struct GenerationSettings: Hashable, Sendable {
         self.stopStrings = stopStrings
         self.prefillRowCount = prefillRowCount
         self.likelihoodCount = likelihoodCount
+    }
+
+    /// The settings of a response that this computer generates for another. Throws if the encoded
+    /// sampling settings are invalid.
+    package init(
+        orderedWith sampling: [UInt8], _ constraints: Constraints?, stopIDs: [Int], tokenCount: Int
+    ) throws {
+        self.init(
+            sampling: try SamplingSettings(decoding: sampling), maximumTokenCount: tokenCount,
+            stopIDs: stopIDs)
+        (grammar, keepsStopToken) = (constraints?.matcher, true)
     }
 
     /// The size of the next prefill chunk: a tenth of the `left` remaining prompt tokens plus ten,

@@ -37,7 +37,12 @@ public struct StopStrings: TextStops {
     public mutating func append(_ text: String) -> String {
         guard !isFound else { return "" }
         guard !patterns.isEmpty else { return text }
-        held.append(contentsOf: text.utf8)
+        return append(bytes: text.utf8)
+    }
+
+    @discardableResult
+    mutating func append(bytes: some Sequence<UInt8>) -> String {
+        held.append(contentsOf: bytes)
         return scan(isComplete: false)
     }
 

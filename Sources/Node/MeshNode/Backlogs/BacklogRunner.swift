@@ -11,11 +11,8 @@ internal import Wire
 /// leaves.
 struct BacklogRunner: Sendable {
     private struct Run {
-        enum Phase { case opening, ready, generating, halting }
-
         let started: StartedGeneration
         let offer: StageOffer
-        var phase = Phase.opening
         var position = 0
         var tokens: [Int] = []
         var cachedCount = 0
@@ -51,27 +48,18 @@ struct BacklogRunner: Sendable {
     /// Removes and returns what the driver has to do.
     mutating func takeWork() -> [StageWork] { exchange(&work, with: []) }
 
-    /// Stops the tasks that are no longer wanted, and starts or halts the others.
+    /// Stops the tasks that are no longer wanted, and starts others.
     ///
-    /// - Parameters:
-    ///   - yields: Whether a live request needs the cores.
-    ///   - manifest: Returns the manifest of a model that the node has loaded.
+    /// - Parameter manifest: Returns the manifest of a model that the node has loaded.
     mutating func advance(
-        _ worker: inout BacklogWorker, yields: Bool, own: NodeRecord, at now: Instant,
+        _ worker: inout BacklogWorker, own: NodeRecord, at now: Instant,
         manifest: (Digest) -> ModelManifest?
     ) {
-        for index in runs.indices.reversed() {
-            switch runs[index].phase {
-            case _ where !worker.isRunning(runs[index].started): close(index)
-            case .ready where !yields: order(index)
-            case .generating where yields:
-                runs[index].phase = .halting
-                work.append(.halt(runs[index].offer.request))
-            case .opening, .ready, .generating, .halting: break
-            }
+        for index in runs.indices.reversed() where !worker.isRunning(runs[index].started) {
+            close(index)
         }
         if nextDeadline <= now { nextDeadline = .never }
-        while !yields, nextDeadline == .never, runs.count < slotCount,
+        while nextDeadline == .never, runs.count < slotCount,
             runs.reduce(0, { $0 + $1.unreadCount }) < Self.unreadCountMaximum,
             let started = worker.start()
         {
@@ -95,16 +83,12 @@ struct BacklogRunner: Sendable {
         work.append(.openCache(offer))
     }
 
-    private mutating func order(_ index: Int) {
-        let (run, task) = (runs[index], runs[index].started.task)
+    private mutating func order(_ run: Run) {
+        let task = run.started.task
         var order = GenerationOrder(
-            run.offer.request, position: run.position, ids: task.prompt + run.tokens,
-            promptCount: task.prompt.count, tokenLimit: task.tokenLimit - run.tokens.count,
-            stopIDs: task.stopIDs, sampling: task.sampling)
-        if run.started.hint.starts(with: run.tokens) {
-            order.expectedIDs = Array(run.started.hint[run.tokens.count...])
-        }
-        runs[index].phase = .generating
+            run.offer.request, position: 0, ids: task.prompt, promptCount: task.prompt.count,
+            tokenLimit: task.tokenLimit, stopIDs: task.stopIDs, sampling: task.sampling)
+        (order.constraints, order.expectedIDs) = (task.constraints, run.started.hint)
         work.append(.generate(run.offer, order))
     }
 
@@ -120,13 +104,12 @@ struct BacklogRunner: Sendable {
     mutating func take(
         _ result: StageResult, _ tasks: inout TaskCore, isAlone: Bool, at now: Instant
     ) -> Bool {
-        // A stage's result may end the only live request.
-        isDue = true
         guard let index = runs.firstIndex(where: { $0.offer.request == result.request }) else {
             return false
         }
+        isDue = true
         switch result {
-        case .cacheOpened(_, nil, _, _): runs[index].phase = .ready
+        case .cacheOpened(_, nil, _, _): order(runs[index])
         case .generated(_, _, let progress):
             runs[index].position = progress.position
             runs[index].tokens += progress.tokens
@@ -135,10 +118,8 @@ struct BacklogRunner: Sendable {
                 tasks.backlogs.note(runs[index].tokens, of: runs[index].started)
             }
             guard progress.isLast else { break }
-            if runs[index].started.task.isComplete(with: runs[index].tokens) {
+            if progress.isFinished, runs[index].started.task.mayEnd(with: runs[index].tokens) {
                 finish(close(index), &tasks, at: now)
-            } else if runs[index].phase == .halting {
-                runs[index].phase = .ready
             } else {
                 fail(close(index), &tasks, isAlone: isAlone, at: now)
             }

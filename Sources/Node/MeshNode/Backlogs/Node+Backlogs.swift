@@ -35,18 +35,21 @@ extension Node {
         try tasks.backlogs.restore(bytes, at: now, unixSeconds: verifier.policy.calendarSeconds)
     }
 
+    public mutating func dropBacklogs(at now: Instant, into outbox: inout Outbox) {
+        tasks.backlogs.removeAll(at: now)
+        settle(at: now, into: &outbox)
+    }
+
     /// Whether the node can generate with a model. If only the output head is missing, it gets it.
     mutating func generates(with model: Digest, at now: Instant) -> Bool {
-        guard let holding = gossip.ownState.holding(of: model), holding.isWhole else {
-            return false
-        }
+        guard gossip.ownState.holding(of: model)?.isWhole == true else { return false }
         let served = hosting.aliases.resolve(model)
         if catalog[served]?.pieces[0] == .complete { return true }
         host(at: now) { $0.seekEnds(of: served, given: $1) }
         return false
     }
 
-    /// Has the engine run the backlogs' tasks, as far as the owner and live requests allow.
+    /// Has the engine run the backlogs' tasks, as far as the owner allows.
     mutating func runBacklogs(at now: Instant) {
         guard exchange(&backlogRunner.isDue, with: false), settings.keepsBacklogs else { return }
         let refusals = tasks.backlogs.purposes.map { client, model -> TaskRefusal? in
@@ -56,9 +59,9 @@ extension Node {
             return generates(with: model, at: now) ? nil : .missingModel
         }
         tasks.setBacklogRefusals(refusals, at: now)
-        backlogRunner.advance(
-            &tasks.backlogs, yields: pipelines.server.hasLiveStage, own: record, at: now
-        ) { pieceCore.manifest(hosting.aliases.resolve($0))?.manifest }
+        backlogRunner.advance(&tasks.backlogs, own: record, at: now) {
+            pieceCore.manifest(hosting.aliases.resolve($0))?.manifest
+        }
         for work in backlogRunner.takeWork() {
             if case .openCache(let offer) = work {
                 host(at: now) { $0.stageOpened(on: offer.model, given: $1) }

@@ -55,8 +55,7 @@ final class CarEngine {
             finish(.cacheExported(id, from: from, upTo: end, bytes: nil))
         case .importCache(let id, _, _): finish(.cacheImported(id, position: nil))
         case .generate(_, let order): begin(order)
-        case .halt(let id): stages[id]?.order?.isHalted = true
-        case .tagRows: break
+        case .halt, .tagRows: break
         }
     }
 
@@ -157,7 +156,9 @@ final class CarEngine {
         guard let step = stage.steps.first else { return }
         stage.place.use(at: world.now)
         scheduler.came(step.request, rowCount: step.rowCount, group: stage.group, at: world.now)
-        queue.add(step, group: stage.group, place: stage.place)
+        queue.add(
+            step, group: stage.group, place: stage.place, isOrdered: stage.order != nil,
+            at: world.now)
     }
 
     private func startBatch() {
@@ -165,12 +166,12 @@ final class CarEngine {
         let plan = queue.onlyGroup.map {
             scheduler.plan($0, .init(layers: $0.layers, of: model.layerCount), at: world.now)
         }
-        switch plan ?? .run(limit: .max) {
+        switch queue.restEnd(at: world.now).map({ .wait(until: $0) }) ?? plan ?? .run(limit: .max) {
         case .wait(let until):
             guard exchange(&heldUntil, with: until) != until else { return }
             world.after(until.since(world.now), on: index) { [unowned self] in startBatch() }
         case .run(let limit):
-            let parts = queue.nextBatch(shortLimit: limit)
+            let parts = queue.nextBatch(shortLimit: limit, at: world.now)
             guard let lead = parts.first else { return }
             let time =
                 day.layerTime(rowCount: parts.reduce(0) { $0 + $1.rowCount }, on: index)
@@ -189,7 +190,7 @@ final class CarEngine {
         if parts.allSatisfy({ queue.entries[$0.index].isShort }) {
             scheduler.took(time, rowCount: parts.reduce(0) { $0 + $1.rowCount }, of: group)
         }
-        queue.note(parts, outputs: parts.map { _ in [] }, microseconds: time.microseconds)
+        queue.note(parts, outputs: parts.map { _ in [] }, took: time, at: world.now)
         for id in exchange(&closed, with: []) {
             queue.remove(id)
             // The request may have come back with a new seat.

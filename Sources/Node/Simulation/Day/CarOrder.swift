@@ -13,7 +13,6 @@ struct CarOrder {
     private let expectedCount: Int
     private var position: Int
     private var reportedCount = 0
-    var isHalted = false
 
     /// - Parameter response: All tokens that follow the order's prompt.
     init(_ order: GenerationOrder, response: [Int]) {
@@ -47,7 +46,8 @@ struct CarOrder {
     /// Notes that a step has run, and returns the progress if a report is due.
     mutating func advance(by step: Step) -> GenerationProgress? {
         position += step.rowCount
-        var progress = GenerationProgress(position: position, isLast: isFinished || isHalted)
+        var progress = GenerationProgress(position: position, isLast: isFinished)
+        progress.isFinished = isFinished
         guard
             progress.isLast || position <= order.ids.count
                 || generatedCount - reportedCount >= Self.reportCount

@@ -73,7 +73,7 @@ extension BacklogJob {
             noteGivingUp(of: index, at: now)
             return review(ticket, at: now)
         }
-        guard task.isComplete(with: tokens), tokens.allSatisfy({ $0 < terms.vocabularySize }),
+        guard task.mayEnd(with: tokens), tokens.allSatisfy({ $0 < terms.vocabularySize }),
             receipt.result == Blob(GenerationTask.result(of: tokens).encoded).reference,
             receipt.isSigned(for: open.description, by: worker.record.signingKey, suite: suite)
         else {

@@ -17,8 +17,9 @@ public struct GenerationTask: Hashable, Sendable {
     public var positionLimit: Int
     public var precision = Precision.full
     public var stopIDs: [Int]
-    /// The sampling settings, which only the drivers read.
+    /// The sampling settings, and any stop strings and grammar. Only the drivers read them.
     public var sampling: [UInt8]
+    public var constraints: [UInt8] = []
 
     public init(prompt: [Int], tokenLimit: Int, stopIDs: [Int] = [], sampling: [UInt8] = []) {
         (self.prompt, self.tokenLimit) = (prompt, tokenLimit)
@@ -33,6 +34,7 @@ public struct GenerationTask: Hashable, Sendable {
         positionLimit = try reader.readCount(limit: Limits.positionCount)
         tokenLimit = try reader.readCount(limit: Limits.positionCount)
         sampling = try reader.readBlob(limit: Limits.samplingByteCount)
+        constraints = try reader.readBlob(limit: Limits.constraintByteCount)
         stopIDs = try reader.readTokens(limit: Limits.stopTokenCount)
         prompt = try reader.readTokens(limit: Limits.positionCount)
         try reader.finish()
@@ -48,6 +50,7 @@ public struct GenerationTask: Hashable, Sendable {
         writer.writeVarint(positionLimit)
         writer.writeVarint(tokenLimit)
         writer.writeBlob(sampling)
+        writer.writeBlob(constraints)
         writer.write(tokens: stopIDs)
         writer.write(tokens: prompt)
         return writer.bytes
@@ -56,15 +59,18 @@ public struct GenerationTask: Hashable, Sendable {
     /// Whether a worker would accept the task.
     public var isWithinLimits: Bool {
         stopIDs.count <= Limits.stopTokenCount && sampling.count <= Limits.samplingByteCount
-            && 3 * prompt.count <= Limits.taskParameterByteCount - 2 * Limits.samplingByteCount
+            && constraints.count <= Limits.constraintByteCount
+            && 3 * prompt.count + constraints.count
+                <= Limits.taskParameterByteCount - 2 * Limits.samplingByteCount
     }
 
-    /// Whether a response ends with these tokens, and not before.
-    public func isComplete(with tokens: [Int]) -> Bool {
+    /// Whether a response can end with these tokens. Constraints may end it at any of them.
+    public func mayEnd(with tokens: [Int]) -> Bool {
         guard let last = tokens.last, !tokens.dropLast().contains(where: stopIDs.contains) else {
             return false
         }
-        return tokens.count == tokenLimit || tokens.count < tokenLimit && stopIDs.contains(last)
+        guard tokens.count < tokenLimit else { return tokens.count == tokenLimit }
+        return stopIDs.contains(last) || !constraints.isEmpty
     }
 
     /// The result that a worker signs for a response.
