@@ -1,3 +1,4 @@
+import Glibc
 import Identity
 import Platform
 import Primitives
@@ -12,14 +13,16 @@ import Wire
 @Suite(.serialized, .built("bored")) struct BacklogProcessTests {
     private let mesh: ProcessMesh
     private let folder: String
-    private let peer: PeerAddress
+    private var peer: PeerAddress { get throws { try mesh.address(0) } }
+    private var joining: [String] {
+        get throws { ["--peer", try peer.description, "--swarm", mesh.swarm] }
+    }
 
     init() throws {
         mesh = try ProcessMesh(named: "backlogs")
         folder = try DataDirectory(mesh.clientData).path
         try mesh.start(0)
         try mesh.waitForLayers(0)
-        peer = try mesh.address(0)
     }
 
     /// Writes an input whose requests take turns with these further fields.
@@ -32,10 +35,9 @@ import Wire
         try Files.write(Array(lines.joined(separator: "\n").utf8), to: folder + "/in")
     }
 
-    private func batch(into name: String, _ extra: [String] = []) -> [String] {
-        ["batch", folder + "/in", "--output", "\(folder)/\(name)", "--data", folder]
-            + (name == "alone" ? ["--alone"] : ["--peer", peer.description, "--swarm", mesh.swarm])
-            + extra
+    private func batch(into name: String, _ extra: [String] = []) throws -> [String] {
+        ["batch", folder + "/in", "--output", "\(folder)/\(name)", "--data", folder] + extra
+            + (name == "alone" ? ["--alone"] : try joining)
     }
 
     /// The result lines in a fixed order, without what may differ between runs.
@@ -115,31 +117,97 @@ import Wire
         }
     }
 
+    @Test func `a worker follows grammars and stops at stop strings by itself`() throws {
+        let schema = #"{"properties":{"a":{"enum":["x",1]},"b":{"type":"string","maxLength":5}}}"#
+        let fields = [
+            #""stop":["e ","t"]"#, #""response_format":{"type":"json_object"},"stop":"}""#,
+            #""response_format":{"type":"json_schema","json_schema":{"name":"s","schema":"#
+                + schema + "}}",
+            #""tools":[{"type":"function","function":{"name":"f","parameters":\#(schema)}}],"#
+                + #""tool_choice":"required""#,
+        ]
+        let lines = (0..<24).map {
+            #"{"custom_id":"\#($0)","method":"POST","url":"/v1/chat/completions","body":{"#
+                + #""model":"boredling","max_tokens":60,\#(fields[$0 % fields.count]),"#
+                + #""messages":[{"role":"user","content":"There were \#($0)"}]}}"#
+        }
+        try Files.write(Array(lines.joined(separator: "\n").utf8), to: folder + "/in")
+        #expect(try mesh.run(batch(into: "out")).code == 0)
+        try expectResultsOfAlone(in: "out", count: 24)
+        try eventually { try counter("run", on: 0) >= 24 }
+        #expect(try counter("tokensGenerated", on: 0) == 0)
+
+        // Without the stop string, each of these responses would take dozens of tokens.
+        let rowCount = try counter("rowsRun", on: 0)
+        try write(count: 20, fields: [#""stop":" ","temperature":0,"#])
+        #expect(try mesh.run(batch(into: "short")).code == 0)
+        try eventually { try counter("run", on: 0) >= 44 }
+        #expect(try counter("rowsRun", on: 0) - rowCount < 20 * 20)
+    }
+
+    private var savedFile: String { mesh.data(0) + "/backlogs" }
+
+    /// Starts a batch of twelve requests, and waits until the worker has saved them. It can't start
+    /// any, because it has no memory for the output head, and keeps them, because a live request
+    /// might be the reason.
+    private func stallBatch(then body: (TestProcess) throws -> Void) throws {
+        mesh.kill(0)
+        try mesh.start(0, ["--cache", "256K"])
+        try mesh.waitForLayers(0)
+        let words = ["prompt", "Once", "--json", "--data", folder, "--max-tokens", "30"]
+        let live = try mesh.hold(words + joining, afterTokenCount: 2)
+        try write(count: 12)
+        let run = try mesh.begin(batch(into: "out"))
+        try eventually(within: .seconds(40)) { Files.byteCount(savedFile) ?? 0 > 11 * 50 }
+        #expect(try counter("run", on: 0) == 0 && Files.permissions(savedFile)?.mode == 0o600)
+        try body(run)
+        _ = consume live
+    }
+
+    @Test(arguments: [false, true])
+    func `a worker drops its backlog at its client's Ctrl-C, or its owner's word`(isOwner: Bool)
+        throws
+    {
+        try stallBatch { batch in
+            if isOwner {
+                batch.kill()
+                #expect(try mesh.run(["clear-cache", "--data", mesh.data(0)]).code == 0)
+            } else {
+                batch.send(SIGINT)
+                #expect(batch.finish().code != 0)
+            }
+            try eventually { Files.byteCount(savedFile) == nil }
+            // A node that pauses saves any backlog that it still has.
+            #expect(try mesh.run(["pause", "--data", mesh.data(0)]).code == 0)
+            #expect(try counter("gaveUp", on: 0) == 0)
+        }
+        #expect(Files.byteCount(savedFile) == nil)
+    }
+
+    @Test func `a stopped worker's file can be erased, and a damaged one is reported`() throws {
+        mesh.kill(0)
+        try Files.write([7], to: savedFile)
+        #expect(try mesh.run(["clear-cache", "--data", mesh.data(0)]).code == 0)
+        #expect(Files.byteCount(savedFile) == nil)
+        try Files.write(Array(repeating: 7, count: 100), to: savedFile)
+        try mesh.start(0)
+        try mesh.wait(for: "saved batch requests is damaged", in: 0)
+        try eventually { Files.byteCount(savedFile) == nil }
+    }
+
     @Test func `a worker goes on without its client and after a restart, and is then collected`()
         throws
     {
-        // While a live request is open, the worker takes tasks and starts none.
-        let words = ["prompt", "Once", "--json", "--data", folder, "--max-tokens", "30"]
-        let live = try mesh.hold(
-            words + ["--peer", peer.description, "--swarm", mesh.swarm], afterTokenCount: 2)
-        try write(count: 12)
-        let killed = try mesh.begin(batch(into: "out"))
-        let file = mesh.data(0) + "/backlogs"
-        try eventually(within: .seconds(40)) { Files.byteCount(file) ?? 0 > 11 * 50 }
-        #expect(try counter("run", on: 0) == 0 && Files.permissions(file)?.mode == 0o600)
-        killed.kill()
-        mesh.kill(0)
-        _ = consume live
-
+        try stallBatch { batch in
+            batch.kill()
+            mesh.kill(0)
+        }
         try mesh.start(0)
-        let address = try mesh.address(0)
         // At any moment, one request may be out of the backlog to try a chain.
         try eventually { try counter("run", on: 0) >= 11 }
-        var again = batch(into: "out")
-        again[try #require(again.firstIndex(of: peer.description))] = address.description
-        #expect(try mesh.run(again).code == 0)
+        #expect(try mesh.run(batch(into: "out")).code == 0)
         try expectResultsOfAlone(in: "out", count: 12)
-        try eventually { Files.byteCount(file) == nil }
+        try eventually { Files.byteCount(savedFile) == nil }
         #expect(try counter("run", on: 0) <= 13 && counter("tokensGenerated", on: 0) == 0)
     }
 }

@@ -3,7 +3,8 @@ public import Platform
 import Runtime
 public import Store
 
-/// Erases the prompt caches and their keys from this computer's disk, whether or not a node runs.
+/// Erases the prompt caches, their keys and batches' backlogs from this computer's disk, whether or
+/// not a node runs.
 public enum CacheErasure {
     /// Erases as much as it can, and then throws if anything may be left.
     ///
@@ -17,8 +18,14 @@ public enum CacheErasure {
             folders.append(caller.home + "/.bored")
         }
         if includesService { folders.append(Installation.path) }
-        let problems = folders.filter(DiskCache.mayExist).compactMap(erase)
+        let problems = folders.filter(mayHavePrompts).compactMap(erase)
+        // A node that has saved nothing may still have backlogs in memory.
+        for folder in folders { ControlClient(path: folder).dropBacklogs() }
         guard problems.isEmpty else { throw DataError(problems.joined(separator: " ")) }
+    }
+
+    private static func mayHavePrompts(_ folder: String) -> Bool {
+        DiskCache.mayExist(in: folder) || Files.byteCount(folder + "/backlogs") != nil
     }
 
     /// Returns nil, or else the cause and the remedy of what is left.
@@ -26,15 +33,19 @@ public enum CacheErasure {
         let owner = UserAccount.owner(of: folder) ?? .current
         do {
             if folder != Installation.path || [0, owner.id].contains(geteuid()) {
-                try owner.act { try DiskCache(in: try DataDirectory(folder)).eraseWithKey() }
+                try owner.act {
+                    let directory = try DataDirectory(folder)
+                    try DiskCache(in: directory).eraseWithKey()
+                    try directory.removeBacklogs()
+                }
             } else if try !ControlClient.service.eraseCache() {
                 return "The service's cached prompts in \(folder) are not erased, because its node "
                     + "does not respond to you. Run sudo bored clear-cache."
             }
             return nil
         } catch {
-            return "Cached prompts or their key are left in \(folder) (\(error)). Delete kv-cache "
-                + "and cache-key there as root."
+            return "Cached prompts or their key are left in \(folder) (\(error)). Delete kv-cache, "
+                + "cache-key and backlogs there as root."
         }
     }
 }

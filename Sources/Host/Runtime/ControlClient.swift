@@ -104,6 +104,9 @@ public struct ControlClient: Sendable {
         try isDone(.changeSwarm(line))
     }
 
+    /// Has a running node forget its backlogs, once its disk cache is erased.
+    package func dropBacklogs() { _ = ask(.eraseCache, .look) }
+
     /// Has the running node erase its disk cache and key. Returns false unless it confirms that,
     /// which an older node never does.
     public func eraseCache() throws(DataError) -> Bool {

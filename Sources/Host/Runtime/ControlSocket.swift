@@ -152,7 +152,7 @@ enum ControlRequest: Hashable {
     /// A line that starts with `join` or `leave`.
     case changeSwarm(String)
     case pairing(PairingRequest)
-    /// Erases the blocks and the key in the node's data directory.
+    /// Erases the blocks and the key in the node's data directory, and its backlogs.
     case eraseCache
 
     var line: String {

@@ -7,11 +7,13 @@ import Store
 /// Keeps a worker's backlogs on disk, so that it goes on with them after a restart.
 extension NodeLoop {
     mutating func restoreBacklogs() {
-        guard node.settings.keepsBacklogs, let directory else { return }
+        guard node.settings.keepsBacklogs, let directory, directory.hasBacklogs else { return }
         guard let bytes = directory.backlogs(of: node.keys),
             (try? boxedNode.value.restoreBacklogs(bytes, at: SystemClock.now())) != nil
         else {
-            // Their clients notice the loss, and hand out the tasks again.
+            warn(
+                "the file of saved batch requests is damaged, and is deleted; their clients will "
+                    + "send them again")
             return keep(backlogs: [])
         }
     }

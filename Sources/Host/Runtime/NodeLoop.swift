@@ -694,6 +694,7 @@ extension NodeLoop {
         case .presence(.line(let isSpared)):
             boxedNode.value.setLine(isSpared: isSpared, at: now, into: &outbox)
         case .presence(.starved(let isStarved)): node.setStarved(isStarved)
+        case .presence(.cacheErased): boxedNode.value.dropBacklogs(at: now, into: &outbox)
         case .presence(.hostMoved(let host)):
             // A second node in the same virtual machine has another port.
             let isOwn = host?.port == address.port && !address.isLoopback

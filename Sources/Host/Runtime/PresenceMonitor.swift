@@ -20,6 +20,8 @@ struct PresenceMonitor: ~Copyable {
     private let pairing: PairingDesk
     private let directory: DataDirectory?
     private var energy: EnergySensor
+    /// Whether the node has yet to be told that its owner has erased the cache.
+    private var hasErased = false
     private let changeSwarm: @Sendable (String) throws -> Void
     private let serverFaults: @Sendable () -> String
 
@@ -55,6 +57,7 @@ struct PresenceMonitor: ~Copyable {
         if core.isLineSpared != wasSpared { changes.append(.line(isSpared: core.isLineSpared)) }
         if core.isStarved != wasStarved { changes.append(.starved(core.isStarved)) }
         if sensors.host.address != hostAddress { changes.append(.hostMoved(sensors.host.address)) }
+        if exchange(&hasErased, with: false) { changes.append(.cacheErased) }
         return changes
     }
 
@@ -95,6 +98,7 @@ struct PresenceMonitor: ~Copyable {
             case .serverFaults: return serverFaults()
             case .look: return "{}"
             case .eraseCache:
+                hasErased = true
                 do { try directory.map { DiskCache(in: $0) }?.eraseWithKey() } catch {
                     return Self.object("error", "\(error)")
                 }

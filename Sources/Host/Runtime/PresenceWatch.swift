@@ -127,4 +127,6 @@ public enum PresenceChange: Hashable, Sendable {
     case starved(Bool)
     /// The host of the node's virtual machine reports another address, or none.
     case hostMoved(PeerAddress?)
+    /// The owner has asked to erase the prompts on this computer.
+    case cacheErased
 }

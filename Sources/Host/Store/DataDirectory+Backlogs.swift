@@ -11,6 +11,8 @@ extension DataDirectory {
         SealingKey(Digest.of(backlogsLabel + keys.agreementSecret.bytes, for: .token).bytes)
     }
 
+    package var hasBacklogs: Bool { Files.byteCount(file("backlogs")) != nil }
+
     /// The saved backlogs, or nil if there are none or they are damaged.
     package func backlogs(of keys: NodeKeys) -> [UInt8]? {
         let count = RandomNonceSealing.nonceByteCount
@@ -21,9 +23,11 @@ extension DataDirectory {
             key: Self.backlogsKey(of: keys), nonce: Array(bytes.prefix(count)))
     }
 
+    package func removeBacklogs() throws(SystemError) { try Files.remove(file("backlogs")) }
+
     /// Saves backlogs, or removes the file if there are none.
     package func keep(backlogs: [UInt8], of keys: NodeKeys) throws(SystemError) {
-        guard !backlogs.isEmpty else { return try Files.remove(file("backlogs")) }
+        guard !backlogs.isEmpty else { return try removeBacklogs() }
         let nonce = SystemEntropy.bytes(RandomNonceSealing.nonceByteCount)
         let sealed = RandomNonceSealing.seal(
             backlogs, authenticating: Self.backlogsLabel, key: Self.backlogsKey(of: keys),

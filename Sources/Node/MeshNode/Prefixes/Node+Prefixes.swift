@@ -95,7 +95,7 @@ extension Node {
         }
         if case .eraseBlocks = message {
             blockFetcher.cancelCopies()
-            if !tasks.backlogs.isEmpty { tasks.backlogs.removeAll(at: now) }
+            tasks.backlogs.removeAll(at: now)
         }
         switch message {
         case .askBlocks, .askBlock, .eraseBlocks: emit(.blocks(.answer(message, from: peer)))

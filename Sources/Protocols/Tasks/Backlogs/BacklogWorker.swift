@@ -102,7 +102,9 @@ public struct BacklogWorker: Sendable {
     }
 
     /// Forgets all backlogs. The clients that are still there will fill them again.
-    public mutating func removeAll(at now: Instant) { (backlogs, savesAt) = ([], now) }
+    public mutating func removeAll(at now: Instant) {
+        if !backlogs.isEmpty { (backlogs, savesAt) = ([], now) }
+    }
 
     mutating func peerLost(_ peer: NodeID) {
         for index in backlogs.indices where backlogs[index].client.peer == peer {
