@@ -179,6 +179,16 @@ struct StageTermsTests {
         #expect(network.isRight && network.losses.isEmpty)
     }
 
+    @Test func `a request does not go from one long queue to the next forever`() {
+        let network = network(StageTerms(), prompt: [40, 30, 20])
+        for member in network.members where member.layers == network.members[2].layers {
+            member.stepTime = .seconds(100)
+        }
+        network.run(.minutes(10)) { !$0.results.isEmpty }
+        #expect(network.results.first == network.expected.first && !network.results.isEmpty)
+        #expect(network.losses.first?.cause == .stuck && network.losses.count <= 2)
+    }
+
     @Test func `a shared stage that never gets on is still replaced`() {
         let network = network(StageTerms(loadLimit: 8), prompt: [40, 30, 20])
         network.members[2].stepTime = .hours(1)

@@ -299,6 +299,7 @@ public struct ChainClient: ~Copyable {
                 request.rowsPerSecond = now.since(oldest.sentAt).rate(of: oldest.rowsInFlight)
             }
             let positions = oldest.position..<oldest.position + oldest.rowCount
+            request.stuckCount = 0
             emit(.stepDone(done))
             let isCached = wasHashed(step.request, upTo: positions.upperBound)
             delivered.append(
@@ -571,6 +572,8 @@ struct ClientRequest: Sendable {
     /// The furthest token position at which a stage has failed to compute a step of a request, and
     /// how often stages have failed since then without getting further.
     var computeFailures = (position: 0, count: 0)
+    /// How many stages have been replaced as stuck since the latest result.
+    var stuckCount = 0
     var timeout = StepTimeout()
     /// The throughput of a request's chain in tokens per second, measured over its latest completed
     /// step.

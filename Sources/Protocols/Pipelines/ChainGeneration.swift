@@ -132,7 +132,7 @@ extension ChainClient {
         }
         request.stages[0].cachedRowCount = min(progress.figures.cachedCount, progress.position)
         request.follow(placed, at: now)
-        request.nextPosition = progress.position
+        (request.nextPosition, request.stuckCount) = (progress.position, 0)
         if progress.isLast {
             (request.order, request.inFlight) = (nil, [])
             request.stages[0].hasDeclined =

@@ -171,6 +171,7 @@ extension ChainClient {
         guard !fresh.isEmpty else { return }
         // When many requests open at once, a stage may just be slow. Allow more time.
         if cause == .silent, !request.hasOpened { request.timeout.doubleAnswerTime() }
+        if cause == .stuck { request.stuckCount += 1 }
         for place in fresh {
             request.stages[place].standing = .lost(cause)
             request.stages[place].silentSince = request.stages[place].askedAt ?? now
@@ -384,11 +385,15 @@ extension ClientRequest {
 
     /// When a stage counts as stuck if it holds a step that was sent at a given time. On shared
     /// stages, the step may have spent most of that time in the queues of earlier ones.
+    ///
+    /// The time doubles with each such loss. If all holders have long queues, a request would
+    /// otherwise go to the back of one after the other, forever.
     func stuckAt(_ place: Int, since sentAt: Instant) -> Instant {
         let start = stages[(sharesStages ? 0 : place)...place].reduce(sentAt) {
             max($0, $1.progressAt)
         }
-        return start + PipelineSettings.stuckTimeout + layerPatience * stages[place].layers.count
+        return start + PipelineSettings.stuckTimeout * (1 << min(stuckCount, 4))
+            + layerPatience * stages[place].layers.count
             + (isBackground ? PipelineSettings.backgroundWaitTime : .zero)
     }
 
