@@ -10,6 +10,7 @@ it, in place of the built-in one. Needs root.
 import contextlib
 import json
 import os
+import re
 import signal
 import sqlite3
 import sys
@@ -205,6 +206,18 @@ def check_early_ends(site: Site) -> None:
         site.expect_bill(end.__name__, results)
 
 
+def check_unbilled_work(site: Site) -> None:
+    """The nodes must not have run any task yet."""
+    client = site.customer("many", "--tokens", "600")
+    batch = ended(client, create(client, requests(60, site.model, 8)), "completed")
+    results = lines(client, batch.output_file_id)
+    texts = [output_of(site.bored, "counters", "--json", "--data", site.work / name) for name in "123"]
+    count = sum(int(number) for number in re.findall(r'"run":(\d+)', "".join(texts)))
+    # A check may repeat each of a request's eight responses.
+    expect(0 < count <= 2 * 8 * len(results), f"{count} tasks have run for {len(results)} results")
+    site.expect_bill("many", results)
+
+
 def check_quota(site: Site, alone: dict[str, JSON]) -> None:
     client = site.customer("small", "--tokens", "200")
     batch = ended(client, create(client, requests(40, site.model)), "completed")
@@ -254,6 +267,7 @@ def main(bored: str, count: str = "600", model: str = "") -> None:
     with isolated() as work, contextlib.ExitStack() as cleanup:
         site = Site(Path(bored).resolve(), work, model, cleanup)
         try:
+            check_unbilled_work(site)
             check_quota(site, check_crashes(site, int(count)))
             check_early_ends(site)
             check_input(site)

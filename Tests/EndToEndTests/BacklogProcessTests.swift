@@ -160,6 +160,9 @@ import Wire
         let run = try mesh.begin(batch(into: "out"))
         try eventually(within: .seconds(40)) { Files.byteCount(savedFile) ?? 0 > 11 * 50 }
         #expect(try counter("run", on: 0) == 0 && Files.permissions(savedFile)?.mode == 0o600)
+        try eventually {
+            try mesh.run(["status", "--data", mesh.data(0)]).output.contains(/keeps 1[12] requests/)
+        }
         try body(run)
         _ = consume live
     }

@@ -38,8 +38,12 @@ struct FillerTests {
         return queue
     }
 
-    /// - Parameter time: The microseconds of a batch with so many tokens.
-    private func run(away: Interval, time: (Double) -> Double) -> Outcome {
+    /// - Parameters:
+    ///   - sampling: What each token takes after the layers.
+    ///   - time: The microseconds of the layers for so many tokens.
+    private func run(away: Interval, sampling: Interval = .zero, time: (Double) -> Double)
+        -> Outcome
+    {
         var queue = Self.busyQueue()
         var (now, dueAt, tokenCount, fillerCount) = (Instant.origin, Instant.origin, 0, 0)
         while tokenCount < 400 {
@@ -53,8 +57,9 @@ struct FillerTests {
             let parts = queue.nextBatch(at: now)
             let rowCount = parts.reduce(0) { $0 + $1.rowCount }
             let duration = Interval.microseconds(Int(time(Double(rowCount))))
-            (now, fillerCount) = (now + duration, fillerCount + rowCount)
-            queue.note(parts, outputs: parts.map { _ in [] }, took: duration, at: now)
+            queue.note(parts, outputs: parts.map { _ in [] }, took: duration, at: now + duration)
+            (now, fillerCount) = (now + duration + sampling * rowCount, fillerCount + rowCount)
+            queue.finishBatch(at: now)
             for step in queue.takeComplete().map(\.step) {
                 guard step.request.number == 0 else {
                     Self.add(step.request.number, rowCount: step.rowCount, to: &queue, at: now)
@@ -64,7 +69,8 @@ struct FillerTests {
             }
         }
         return Outcome(
-            slowdown: now.since(.origin).seconds / 400 / (time(1) / 1e6 + away.seconds),
+            slowdown: now.since(.origin).seconds / 400
+                / (time(1) / 1e6 + (away + sampling).seconds),
             fillerCount: Double(fillerCount) / 400)
     }
 
@@ -83,6 +89,11 @@ struct FillerTests {
         #expect(outcome.slowdown < 1.26 && outcome.fillerCount > 0.2, "\(outcome)")
     }
 
+    @Test func `the time to sample their tokens counts too`() {
+        let outcome = run(away: .zero, sampling: .milliseconds(2)) { _ in 10_000 }
+        #expect(outcome.slowdown < 1.26 && outcome.fillerCount > 1, "\(outcome)")
+    }
+
     @Test func `a fast computer works through a chat's round trips`() {
         let outcome = run(away: .milliseconds(75), time: roofline(1_000))
         #expect(outcome.slowdown < 1.16 && outcome.fillerCount > 64, "\(outcome)")
@@ -93,6 +104,7 @@ struct FillerTests {
         Self.add(0, rowCount: 32, to: &queue, at: now)
         #expect(queue.nextBatch(at: now).map(\.index) == [9])
         queue.note(queue.nextBatch(at: now), outputs: [[]], took: .seconds(1), at: now)
+        queue.finishBatch(at: now)
         _ = queue.takeComplete()
         now = now + .seconds(1)
         #expect(queue.restEnd(at: now) == nil && queue.nextBatch(at: now).map(\.rowCount) == [8])

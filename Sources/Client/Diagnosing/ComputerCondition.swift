@@ -159,7 +159,8 @@ public struct ComputerCondition: Sendable {
         if control?.path != directory?.path, let count = own?.usage.byteCount, count > 0 {
             cache? += " Your own commands have saved \(sizeText(count)); see bored clear-cache."
         }
-        return signals.filter { $0.name == PresenceReport.groupSignal }
+        let names = [PresenceReport.groupSignal, PresenceReport.backlogSignal]
+        return signals.filter { names.contains($0.name) }
             .map { Finding(.thisNode, .good, $0.value) }
             + ((cache ?? own?.sentence).map { [Finding(.promptCache, .good, $0)] } ?? [])
     }

@@ -42,9 +42,16 @@ extension AnswerLoop {
             return false
         }
         requests[request.id] = nil
-        delegated.requests[request.id] = .init(request, prompts, tasks, residence, in: job)
+        keep(.init(request, prompts, tasks, residence, in: job))
         job.waiting.append(request.id)
         return true
+    }
+
+    /// Keeps a request until `resume`. Its job minds the quota meanwhile, because a reservation
+    /// for its prompt would cut off the responses before it.
+    private mutating func keep(_ entry: DelegatedRequests.Request) {
+        delegated.requests[entry.request.id] = entry
+        try? entry.request.reserveQuota(for: [])
     }
 
     private mutating func job(
@@ -104,7 +111,12 @@ extension AnswerLoop {
         {
             guard let entry = delegated.requests[id] else { continue }
             guard job.admit(entry) else {
-                return job.waiting.insert(id, at: job.waiting.startIndex)
+                guard job.places.isEmpty else {
+                    return job.waiting.insert(id, at: job.waiting.startIndex)
+                }
+                // A chain stops at the quota's last token.
+                job.declined.append(id)
+                continue
             }
             for (index, task) in entry.tasks.enumerated() {
                 let ticket = session.loop.with { node, now, _ in
@@ -156,8 +168,9 @@ extension AnswerLoop {
     /// Reports the responses that workers have generated for a request, and queues its others.
     private mutating func resume(_ id: ClientRequestID) {
         guard let entry = undelegate(id), let model = entry.request.model else { return }
-        let request = entry.request
-        guard addAnswers(entry.tokenPrompts, to: request, model, entry.residence) else { return }
+        let (request, prompts) = (entry.request, entry.tokenPrompts)
+        do { try request.reserveQuota(for: prompts) } catch { return fail(id, .refused(error)) }
+        guard addAnswers(prompts, to: request, model, entry.residence) else { return }
         for (index, answer) in request.answers.enumerated() {
             let place = AnswerPlace(request: id, answer: index)
             if let response = entry.responses[index] {
@@ -239,7 +252,8 @@ extension AnswerLoop {
         }
         remove(request.id)
         request.answers = []
-        (job.chained[request.id], delegated.requests[request.id]) = (nil, entry)
+        job.chained[request.id] = nil
+        keep(entry)
         job.waiting.insert(request.id, at: job.waiting.startIndex)
         if job.trials.nextAt <= now { job.trials.nextAt = now + job.trials.wait.next() }
         return true

@@ -78,7 +78,7 @@ struct DelegatedRequests {
         let allowedPeers: [NodeID]?
         /// The requests that wait for the job to have room. Some may have been canceled.
         var waiting: ArraySlice<ClientRequestID> = []
-        /// The requests that no worker could answer, which wait for a chain.
+        /// The requests that no worker could answer within the quota, or at all, which wait for a chain.
         var declined: ArraySlice<ClientRequestID> = []
         var places: [UInt64: AnswerPlace] = [:]
         /// The sum of the `tokenCount` of the requests that have been submitted, until they return.
@@ -104,18 +104,15 @@ struct DelegatedRequests {
             search.end = min(now + Self.searchTimes.lowerBound, search.limit)
         }
 
-        /// Counts a request as submitted, unless others have to return first.
+        /// Counts a request as submitted, if the customer's quota and this process's memory allow.
         func admit(_ entry: Request) -> Bool {
             // The workers would be paid for responses that the customer can't have.
             let quota = entry.request.account?.remainingTokenCount ?? .max
-            guard
-                places.isEmpty
-                    || submittedTokenCount + entry.tokenCount <= quota
-                        && grammarNodeCount < Self.grammarNodeLimit
+            guard submittedTokenCount + entry.tokenCount <= quota,
+                grammarNodeCount < Self.grammarNodeLimit
             else { return false }
-            (submittedTokenCount, entry.isSubmitted) = (
-                submittedTokenCount + entry.tokenCount, true
-            )
+            submittedTokenCount += entry.tokenCount
+            entry.isSubmitted = true
             guard let grammar = entry.grammar else { return true }
             if grammars[grammar] == nil { grammarNodeCount += grammar.nodeCount }
             grammars[grammar, default: 0] += 1

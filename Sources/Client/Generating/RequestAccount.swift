@@ -8,7 +8,7 @@ public protocol RequestAccount: Sendable {
     var hasOwnModels: Bool { get }
     /// The error for a model that the customer may not use.
     var refusal: any Error { get }
-    /// The tokens that are left of the customer's quota, or nil if it has none.
+    /// The tokens of the customer's quota that no request has used or holds, or nil without one.
     var remainingTokenCount: Int? { get }
 
     /// Throws unless the customer may use the model that a request turned out to mean.

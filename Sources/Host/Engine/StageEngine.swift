@@ -523,6 +523,7 @@ extension StageEngine {
             }
             let waitingCount = state.following.count
             answers = exchange(&state.untold, with: []) + continueOrders(answers, &state)
+            state.queue.finishBatch(at: clock())
             state.divideMemory()
             // The steps that orders have just added may be the ones to wait for.
             if state.following.count > waitingCount { held = nil }

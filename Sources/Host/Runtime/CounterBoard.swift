@@ -65,6 +65,8 @@ public final class CounterBoard: Sendable {
     /// Whose matmuls the node shares, and why.
     var group: String? { latest.withLock { $0.group } }
 
+    var backlogTaskCount: Int { latest.withLock { $0.node?.backlogTaskCount ?? 0 } }
+
     var diskCache: DiskCache? { latest.withLock { $0.diskCache } }
 
     /// The energy of the node's work, which the idle detection thread measures for the ledger.

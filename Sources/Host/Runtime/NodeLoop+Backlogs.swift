@@ -2,6 +2,7 @@ import Engine
 import MeshNode
 import Platform
 import Primitives
+import Sensors
 import Store
 
 /// Keeps a worker's backlogs on disk, so that it goes on with them after a restart.
@@ -24,5 +25,15 @@ extension NodeLoop {
             let kept = engine.disk?.memoryOnlyTime == nil ? bytes : []
             try? directory?.keep(backlogs: kept, of: keys)
         }
+    }
+}
+
+extension PresenceReport {
+    mutating func add(backlogTaskCount count: Int) {
+        guard count > 0 else { return }
+        let sentence =
+            "It keeps \(count == 1 ? "a request of a batch" : "\(count) requests of batches"). "
+            + "To drop \(count == 1 ? "it" : "them"), run bored clear-cache."
+        signals.append(SignalReading(name: Self.backlogSignal, value: sentence, source: "peers"))
     }
 }

@@ -82,6 +82,7 @@ struct PresenceMonitor: ~Copyable {
                         SignalReading(
                             name: PresenceReport.cacheSignal, value: usage, source: "disk"))
                 }
+                report.add(backlogTaskCount: board.backlogTaskCount)
                 if let group = board.group {
                     report.signals.append(
                         SignalReading(

@@ -44,6 +44,7 @@ public struct PresenceReport: Hashable, Sendable {
     /// The label of the sentence on the node's tensor-parallel groups.
     public static let groupSignal = "tensor parallelism"
     public static let cacheSignal = "prompt cache"
+    public static let backlogSignal = "batches"
 
     /// The line that `bored presence` shows while none of the node's bootstrap peers on the
     /// internet responds.

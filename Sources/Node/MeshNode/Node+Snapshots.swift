@@ -21,8 +21,8 @@ extension Node {
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
             gossip: gossip.counters, policies: policies.counters,
             pieces: pieceCore.counters, pipelines: pipelines.counters, groups: groups.counters,
-            rendezvous: rendezvous.counters,
-            accounting: accounting.journal.counters, tasks: tasks.output.counters)
+            rendezvous: rendezvous.counters, accounting: accounting.journal.counters,
+            tasks: tasks.output.counters, backlogTaskCount: tasks.backlogs.taskCount)
     }
 
     func holders(of model: Digest, among states: [SignedState]? = nil, at now: Instant)

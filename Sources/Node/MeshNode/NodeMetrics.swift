@@ -24,6 +24,8 @@ public struct NodeMetrics: Sendable {
     let rendezvous: RendezvousCounters
     public let accounting: AccountingCounters
     public let tasks: TaskCounters
+    /// The number of batches' requests and results that the node keeps.
+    public let backlogTaskCount: Int
 
     /// A node's counters as names and values, grouped by module for display.
     public var modules: [ModuleCounters] {

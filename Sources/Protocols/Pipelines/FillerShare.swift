@@ -6,6 +6,17 @@ internal import Primitives
 /// of them. These fillers use both. They may delay each live step by a quarter of its compute time
 /// and an eighth of its round trip on average, as measured on this computer.
 struct FillerShare: Sendable {
+    /// A batch whose layers have run beside a live request.
+    struct Batch: Sendable {
+        let time: Interval
+        let endedAt: Instant
+        var fillerCount = 0
+        /// The other requests' tokens, whether some are a prompt's, and when the first arrived.
+        var liveCount = 0
+        var hasPrompt = false
+        var cameAt = Instant.never
+    }
+
     /// After so many live batches, one runs without fillers again, to be timed.
     private static let timingInterval = 64
     /// The most that fillers can save up and owe, in the allowances of so many live batches.
@@ -48,16 +59,20 @@ struct FillerShare: Sendable {
         return time
     }
 
-    /// Notes a batch of only fillers.
-    mutating func filled(in time: Interval, at now: Instant) { (batchTime, filledAt) = (time, now) }
+    /// Notes a batch, whose results are ready now.
+    mutating func note(_ batch: Batch, at now: Instant) {
+        let time = batch.time + now.since(batch.endedAt)
+        if batch.liveCount == 0 {
+            (batchTime, filledAt) = (time, now)
+        } else if batch.hasPrompt {
+            (leftAt, away) = (now, .zero)
+        } else {
+            noteDecoding(batch, took: time, at: now)
+        }
+    }
 
-    /// Notes a batch with a live prompt, which takes no fillers.
-    mutating func prefilled(at now: Instant) { (leftAt, away) = (now, .zero) }
-
-    /// Notes a batch of short live steps, the first of which arrived at `cameAt`, and any fillers.
-    mutating func decoded(
-        _ liveCount: Int, fillerCount: Int, cameAt: Instant, in time: Interval, at now: Instant
-    ) {
+    private mutating func noteDecoding(_ batch: Batch, took time: Interval, at now: Instant) {
+        let (liveCount, fillerCount, cameAt) = (batch.liveCount, batch.fillerCount, batch.cameAt)
         let alone = fillerCount == 0 ? time : aloneTime(of: liveCount) ?? time
         if fillerCount == 0, liveCount < aloneTimes.count {
             aloneTimes[liveCount] = (time, batchNumber)

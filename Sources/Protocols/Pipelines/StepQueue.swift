@@ -97,6 +97,7 @@ package struct StepQueue: Sendable {
     private var hasInteractive = false
     private var requestCount = 0
     private var fillerShare = FillerShare()
+    private var lastBatch: FillerShare.Batch?
     /// The most tokens of one long step in a batch.
     package var partRowCount = PipelineSettings.batchFillRowCount
     /// A request whose step stays out of the next batch.
@@ -287,7 +288,7 @@ package struct StepQueue: Sendable {
     package mutating func note(
         _ parts: [Part], outputs: [[UInt8]], took time: Interval, at now: Instant
     ) {
-        if hasInteractive { noteFillers(among: parts, took: time, at: now) }
+        lastBatch = hasInteractive ? batch(of: parts, took: time, at: now) : nil
         let rowCount = max(1, parts.reduce(0) { $0 + $1.rowCount })
         for index in admitted { entries[index].passedCount += 1 }
         for (part, output) in zip(parts, outputs) {
@@ -299,15 +300,24 @@ package struct StepQueue: Sendable {
         }
     }
 
-    private mutating func noteFillers(among parts: [Part], took time: Interval, at now: Instant) {
-        let live = parts.map { entries[$0.index] }.filter { !$0.isFiller }
-        guard let cameAt = live.map(\.cameAt).min() else {
-            return fillerShare.filled(in: time, at: now)
+    /// Notes that the latest batch's results are ready. For orders, that includes their sampling.
+    package mutating func finishBatch(at now: Instant) {
+        if let batch = lastBatch.take() { fillerShare.note(batch, at: now) }
+    }
+
+    private func batch(of parts: [Part], took time: Interval, at now: Instant) -> FillerShare.Batch
+    {
+        var batch = FillerShare.Batch(time: time, endedAt: now)
+        for part in parts {
+            let entry = entries[part.index]
+            guard !entry.isFiller else {
+                batch.fillerCount += part.rowCount
+                continue
+            }
+            batch.liveCount += part.rowCount
+            batch.hasPrompt = batch.hasPrompt || !entry.isShort
+            batch.cameAt = min(batch.cameAt, entry.cameAt)
         }
-        guard live.allSatisfy(\.isShort) else { return fillerShare.prefilled(at: now) }
-        let fillerCount = parts.reduce(0) { $0 + (entries[$1.index].isFiller ? $1.rowCount : 0) }
-        fillerShare.decoded(
-            parts.reduce(-fillerCount) { $0 + $1.rowCount }, fillerCount: fillerCount,
-            cameAt: cameAt, in: time, at: now)
+        return batch
     }
 }

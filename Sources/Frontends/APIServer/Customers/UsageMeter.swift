@@ -43,7 +43,7 @@ final class UsageMeter: RequestAccount {
     var hasOwnModels: Bool { !customer.models.isEmpty }
     var refusal: any Error { customer.refusal }
     var remainingTokenCount: Int? {
-        registry.state.withLock { $0.quotas.rest(of: customer.id, on: .ofQuotas)?.tokenCount }
+        registry.state.withLock { $0.quotas.freeTokenCount(of: customer.id, on: .ofQuotas) }
     }
 
     func checkAccess(to model: ModelTraits) throws(GatewayError) {

@@ -15,6 +15,7 @@ enum ClearCacheCommand: ModelManagingCommand {
         notes: [
             "Models and saved chats stay. This data directory's key and the nodes' keys are "
                 + "erased too, so new requests can't use copies of the files.",
+            "The nodes also drop the requests of batches that they have yet to answer.",
             "exit codes: 0 erased, 1 files are left, or a computer has not confirmed it.",
         ])
 

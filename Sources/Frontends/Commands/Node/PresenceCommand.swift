@@ -44,8 +44,10 @@ enum PresenceCommand: Command {
             : ["no local node is running; it would be \(state)"]
         // Unavailable signals appear only with `--explain`. Full sentences go below the table.
         let reach = report.signals.filter {
-            [PresenceReport.reachSignal, PresenceReport.groupSignal, PresenceReport.cacheSignal]
-                .contains($0.name)
+            [
+                PresenceReport.reachSignal, PresenceReport.groupSignal, PresenceReport.cacheSignal,
+                PresenceReport.backlogSignal,
+            ].contains($0.name)
         }
         let signals = report.signals.filter {
             (explains || ($0.value != "-" && $0.isTelling)) && !reach.contains($0)

@@ -178,6 +178,14 @@ public struct Quotas: Sendable {
         )
     }
 
+    /// The tokens of a customer's quota that are neither used nor held by open requests, or nil if
+    /// it has no such quota.
+    public mutating func freeTokenCount(of id: CustomerID, on today: CalendarDay) -> Int? {
+        rest(of: id, on: today)?.tokenCount.map {
+            max(0, $0 - (accounts[id]?.held.tokenCount ?? 0))
+        }
+    }
+
     /// Throws the API's error for an exceeded quota unless a customer has room for `wanted`.
     private mutating func require(
         _ wanted: CustomerUsage, of id: CustomerID, at seconds: UInt64

@@ -191,6 +191,7 @@ final class CarEngine {
             scheduler.took(time, rowCount: parts.reduce(0) { $0 + $1.rowCount }, of: group)
         }
         queue.note(parts, outputs: parts.map { _ in [] }, took: time, at: world.now)
+        queue.finishBatch(at: world.now)
         for id in exchange(&closed, with: []) {
             queue.remove(id)
             // The request may have come back with a new seat.
