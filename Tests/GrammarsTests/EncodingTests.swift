@@ -19,6 +19,17 @@ import Testing
         }
     }
 
+    @Test func `gets no masks of a schema that only looks the same`() throws {
+        let (composed, decomposed) = (
+            try Grammar(schema: JSONValue(parsing: Array(#"{"const":"\u00e9"}"#.utf8))),
+            try Grammar(schema: JSONValue(parsing: Array(#"{"const":"e\u0301"}"#.utf8)))
+        )
+        var cache = MatcherCache()
+        cache.keep(GrammarMatcher(composed, SmallVocabulary.vocabulary))
+        #expect(cache.matcher(for: composed, SmallVocabulary.vocabulary) != nil)
+        #expect(cache.matcher(for: decomposed, SmallVocabulary.vocabulary) == nil)
+    }
+
     /// If this fails, raise `Grammar.revision` and Protocol.md's along with the digest. New cases
     /// at the end of schemas.json change nothing.
     @Test func `allows what its revision has always allowed`() throws {

@@ -78,7 +78,7 @@ struct DelegatedRequests {
         let allowedPeers: [NodeID]?
         /// The requests that wait for the job to have room. Some may have been canceled.
         var waiting: ArraySlice<ClientRequestID> = []
-        /// The requests that no worker could answer within the quota, or at all, which wait for a chain.
+        /// The requests that wait for a chain: no worker could answer them, or within the quota.
         var declined: ArraySlice<ClientRequestID> = []
         var places: [UInt64: AnswerPlace] = [:]
         /// The sum of the `tokenCount` of the requests that have been submitted, until they return.

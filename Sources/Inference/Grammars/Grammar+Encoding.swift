@@ -38,11 +38,13 @@ extension Grammar {
         case .object: writer.write(Tag.object.rawValue)
         case .text(let bytes): write(.textUpTo, bytes)
         case .textWithout(let bytes): write(.textWithout, bytes)
-        case .schema(let schema):
-            let text = Array(JSONText.of(schema.key.schema).utf8)
-            guard (try? JSONValue(parsing: text)) == schema.key.schema else { return false }
-            write(schema.key.tags == nil ? .schema : .taggedSchema, text)
-            schema.key.tags?.write(into: &writer)
+        case .schema(let compiled):
+            var reader = ByteReader(compiled.key)
+            guard (try? JSONValue(parsing: reader.readBlob(limit: .max))) == compiled.schema else {
+                return false
+            }
+            writer.write((compiled.tags == nil ? Tag.schema : .taggedSchema).rawValue)
+            writer.write(compiled.key)
         case .sequence(let parts): return Self.write(.sequence, parts, into: &writer)
         case .choice(let parts): return Self.write(.choice, parts, into: &writer)
         case .repetition(let body, let minimum, let maximum):
@@ -109,7 +111,7 @@ extension Grammar {
 }
 
 extension TagNotation {
-    fileprivate func write(into writer: inout ByteWriter) {
+    func write(into writer: inout ByteWriter) {
         for text in [nameStart, nameEnd, textStart, jsonStart, closingTag, valueEnd] {
             writer.writeString(text)
         }

@@ -49,7 +49,7 @@ struct GrammarProgram: Sendable {
     private(set) var nodes: [Node]
     /// The rules of the JSON Schemas that a compiled grammar already contains, so that each is
     /// added once.
-    var schemaRules: [SchemaGrammar.Key: Int] = [:]
+    var schemaRules: [[UInt8]: Int] = [:]
     /// A compiled grammar's rules for any JSON value and any JSON object, once they are built.
     var anyRules: (value: Int, object: Int)?
 

@@ -3,19 +3,21 @@ import Primitives
 
 /// A JSON Schema and the grammar that it was compiled to.
 struct SchemaGrammar: Hashable, Sendable {
-    /// What determines a schema's grammar: the JSON Schema, and the tags around the members of its
-    /// top-level object, or nil for plain JSON.
-    struct Key: Hashable, Sendable {
-        var schema: JSONValue
-        var tags: TagNotation?
-    }
-
-    let key: Key
+    let schema: JSONValue
+    /// The tags around the members of the schema's top-level object, or nil for plain JSON.
+    let tags: TagNotation?
+    /// Those two as bytes. Strings that differ only in their Unicode normalization compare equal,
+    /// but have different grammars.
+    let key: [UInt8]
     let program: GrammarProgram
     let start: Int
 
     init(_ schema: JSONValue, tags: TagNotation? = nil) throws(GrammarError) {
-        key = Key(schema: schema, tags: tags)
+        (self.schema, self.tags) = (schema, tags)
+        var writer = ByteWriter()
+        writer.writeString(JSONText.of(schema))
+        tags?.write(into: &writer)
+        key = writer.bytes
         var compiler = SchemaCompiler(schema)
         start = try compiler.compile(tags: tags)
         program = compiler.program
