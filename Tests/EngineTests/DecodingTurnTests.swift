@@ -22,13 +22,14 @@ import Transformers
         for start in stride(from: 300, to: 450, by: 30) {
             stage.engine.submit(stage.step(prompt, start..<start + 30))
         }
+        stage.clock.fades.withLock { $0 = true }
         var (counts, position, isDue) = ([0], 8, true)
         for _ in 0..<1_000 where counts.count <= 5 {
             let isSent = isDue && position < chatEnd
             if isSent { stage.engine.submit(stage.step(chat, position..<position + 1)) }
             // Time passes only in the rounds in which the prompt is expected to run.
             let isSlow = position == 8 || position % 8 == 0 && !isSent
-            stage.clock.tick.withLock { $0 = isSlow ? .milliseconds(1) : .zero }
+            stage.clock.tick.withLock { $0 = isSlow ? .seconds(1) : .zero }
             let round = stage.engine.runRound { result in
                 guard case .computed(let step, _?, _) = result else { return }
                 guard step.request == chat else { return counts.append(0) }
