@@ -324,6 +324,8 @@ def the_batch_index_is_lost(home: Home) -> None:
 def a_manifest_is_damaged(home: Home) -> None:
     home.start(stored_on="laptop")
     digest = next(each["digest"] for each in home.report("status")[1]["fleet"]["models"] if each["name"] == "notes")
+    # A running node would repair the file, perhaps before the displays are compared.
+    home.lab.nodes["laptop"].stop()
     overwrite(home.file("laptop", f"models/manifests/{digest}"))
 
 

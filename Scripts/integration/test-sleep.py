@@ -110,7 +110,9 @@ def main() -> None:
         adapter = suspend_desk(lab)
         body = json.dumps({"model": "big", "prompt": "Hi", "max_tokens": 2})
         reply = call_server(lab, "/v1/completions", "--json", body)
-        check("so does an API request", "choices" in reply and adapter.poll() == 0)
+        expect("choices" in reply, f"the API said: {reply}")
+        # The adapter may still be exiting when the reply arrives.
+        check("so does an API request", until("the adapter has ended", lambda: adapter.poll() == 0))
 
         lab.nodes["desk"].kill()
         until("the lock has gone with its node", lambda: not is_locked(holder))
