@@ -141,7 +141,7 @@ extension Limits {
     static let grammarDepth = 32
     /// The number of compiled nodes from which it may have no further part.
     static let receivedGrammarNodeCount = 2 * grammarNodeCount
-    /// The grammar positions that one of its token masks may take to compute, in about 0.1 s.
+    /// The grammar positions that one of its token masks may take to compute.
     package static let maskEffortCount = 1_000_000
     /// The length of a tag, or of a text that ends free text.
     static let delimiterByteCount = 128

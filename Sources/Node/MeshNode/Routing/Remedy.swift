@@ -15,7 +15,7 @@ package struct Remedy: Hashable, Sendable {
         case postpone
         case askNode(NodeID, LayerRange)
         case load(LayerRange)
-        /// It lacks the memory for now, and looks again later.
+        /// It lacks the memory, and looks again later.
         case retry
         /// Its turn has come, but it can add nothing.
         case pass
