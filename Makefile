@@ -312,7 +312,7 @@ ci-reference:
 	BORED_REFERENCE=$(FIXED_REFERENCE) $(MAKE) -o build-tests test-reference
 
 # Scripts/labs.toml lists them. Their logs stay in .build/lab-logs.
-labs: python program jobs
+labs: python program jobs reference-models
 	$(SWIFT_ENV) Scripts/checks/run-labs.py $(BORED) $(LAB)
 
 # `swift package clean` would empty .build, which also holds the key that signs releases.

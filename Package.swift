@@ -120,7 +120,7 @@ let package = Package(
         module("Protocols/Tasks", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Accounting", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Policies", ["Primitives", "Identity", "Wire"]),
-        module("Protocols/Trust", ["Primitives", "Wire"]),
+        module("Protocols/Trust", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Circle", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Groups", ["Primitives", "Identity", "Wire"]),
 
@@ -193,7 +193,10 @@ let package = Package(
             ["Primitives", "Identity", "Wire", "Accounting", "Platform", "Database"]),
         module(
             "Host/Statements",
-            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger", "Customers"]),
+            [
+                "Primitives", "Identity", "Wire", "Trust", "Platform", "Database", "Ledger",
+                "Customers",
+            ]),
         module("Host/Customers", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform"]),
         module(
@@ -252,13 +255,20 @@ let package = Package(
                 "Runtime",
             ]),
         module(
+            "Client/ResponseRecords",
+            [
+                "Primitives", "Identity", "Wire", "JSON", "Pipelines", "Tasks", "Tensors",
+                "Tokenizers", "Grammars", "Images", "Transformers", "Vision", "Platform", "Store",
+                "ImageDecoding", "TextGeneration", "TextInput", "Chats",
+            ]),
+        module(
             "Client/Generating",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Tasks", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars", "Images",
                 "Transformers", "Vision", "Chats", "Mailboxes", "Platform", "Store", "Engine",
                 "ImageDecoding", "Workloads", "Runtime", "MeshSession", "TextGeneration", "Circle",
-                "Policies", "Placement",
+                "Policies", "Placement", "ResponseRecords",
             ]),
         module(
             "Client/TaskRunning",
@@ -266,14 +276,15 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Checkpoints", "Tokenizers",
                 "Transformers", "Adapters", "Training", "Datasets", "Chats", "Platform", "Store",
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "JSON", "TextInput",
-                "Tables",
+                "Tables", "Trust",
             ]),
         module(
             "Client/FleetAdministration",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Accounting",
                 "Policies", "MeshNode", "Platform", "Store", "Ledger", "Statements", "Runtime",
-                "TextInput", "MeshSession", "Circle", "Database", "Customers",
+                "TextInput", "MeshSession", "Circle", "Database", "Customers", "Trust", "Tensors",
+                "Workloads",
             ]),
         module(
             "Client/Diagnosing",
@@ -308,7 +319,7 @@ let package = Package(
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
                 "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
                 "Circle", "Networking", "Placement", "Downloads", "Database", "Tables", "Tasks",
-                "ImageDecoding", "Statements",
+                "ImageDecoding", "Statements", "Trust",
             ]),
         module(
             "Frontends/Commands",
@@ -322,7 +333,7 @@ let package = Package(
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
                 "ModelMeasurement", "ModelManagement", "Groups", "Tables", "Placement",
-                "Membership", "Pairing", "Diagnosing",
+                "Membership", "Pairing", "Diagnosing", "ResponseRecords",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -445,7 +456,7 @@ let package = Package(
                 "TestVectors",
             ]),
         tests("Tasks", ["Primitives", "Identity", "Wire", "Tasks", "TestVectors"]),
-        tests("Trust", ["Primitives", "Wire", "Trust"]),
+        tests("Trust", ["Primitives", "Identity", "Wire", "Trust", "TestVectors"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Groups", ["Primitives", "Identity", "Wire", "Groups", "TestVectors"]),
         tests(
@@ -559,7 +570,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Sessions", "MeshNode", "Platform", "Ledger",
                 "Statements", "TestVectors", "Customers", "Policies", "Store", "Runtime",
-                "FleetAdministration",
+                "FleetAdministration", "Trust",
             ]),
         support("TestGuests", ["Platform", "TestProcesses"]),
         tests(

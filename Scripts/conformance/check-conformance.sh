@@ -21,6 +21,7 @@ if grep -q SKIPPED "$work/vectors"; then exit 1; fi
 "${python[@]}" Scripts/conformance/conformance_tasks.py
 "${python[@]}" Scripts/conformance/conformance_orders.py
 "${python[@]}" Scripts/conformance/conformance_backlogs.py
+"${python[@]}" Scripts/conformance/conformance_verdicts.py
 
 "$bored" node --listen 127.0.0.1:0 --data "$work/node" --swarm conformance --run always \
     --no-port-mapping --no-local-discovery > "$work/log" 2>&1 &

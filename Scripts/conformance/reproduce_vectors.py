@@ -21,7 +21,7 @@ WRITERS = {
     for name in (
         "pipelines", "customers", "image-tokens", "records", "parity", "fleet", "invitations",
         "circle", "accounting", "tasks", "sparse-models", "groups", "rendezvous", "curated",
-        "members", "pairing", "activity", "orders", "backlogs",
+        "members", "pairing", "activity", "orders", "backlogs", "verdicts",
     )
 }  # fmt: skip
 # These print their file instead.

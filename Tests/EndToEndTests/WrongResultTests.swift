@@ -140,7 +140,7 @@ import Wire
             steps: [])
         let now = SystemClock.wallSeconds()
         var reputation = Reputation()
-        reputation.note(.lied, of: keys.id, at: now)
+        reputation.ban(keys.id, for: TrustSettings.banSeconds, at: now)
         try directory.keep(reputation)
         func audit(_ file: String) throws -> String? {
             try mesh.run(["audit", file, "--json", "--data", mesh.clientData]).field("banLifted")
@@ -148,12 +148,14 @@ import Wire
         let foreign = mesh.clientData + "/foreign"
         try Data(evidence.encoded).write(to: URL(filePath: foreign))
         #expect(try audit(foreign) == "false" && directory.reputation().isShunned(keys.id, at: now))
-        let kept = try directory.keep(evidence: evidence.encoded, against: evidence.record.id)
-        #expect(try audit(kept) == "true")
+        try directory.keep(
+            evidence: evidence.encoded,
+            of: Conviction(of: keys.id, proof: nil, status: .proven, at: now))
+        #expect(try audit(directory.evidenceFile(of: keys.id)) == "true")
         // A process that is still running saves the old ban again.
         try directory.keep(reputation)
         #expect(!directory.reputation().isShunned(keys.id, at: now))
-        reputation.note(.lied, of: keys.id, at: now + 1)
+        reputation.ban(keys.id, for: TrustSettings.banSeconds, at: now + 1)
         try directory.keep(reputation)
         #expect(directory.reputation().isShunned(keys.id, at: now + 1))
     }

@@ -115,7 +115,8 @@ final class Liar {
         case .gossip: hearGossip(bytes)
         case .kademlia, .pieces: hearQuestion(kind, bytes, face)
         case .pipelines: hearPipelines(kind, bytes, face)
-        case .reachability, .circle, .accounting, .collection, .policies, .tasks, .groups, .blocks:
+        case .reachability, .circle, .accounting, .collection, .verdicts, .policies, .tasks,
+            .groups, .blocks:
             break
         }
     }

@@ -62,7 +62,7 @@ import Trust
         #expect(reports(second) == [.stepDone(check.step(7, of: 0))])
     }
 
-    @Test func `a third replica breaks a tie and the outvoted peer is banned`() throws {
+    @Test func `a third replica breaks a tie and the outvoted peer is convicted`() {
         var check = Check(.twice)
         let (id, third) = (check.id(0), check.id(2))
         let tie = check.finish(0, with: 6) + check.finish(1, with: 7)
@@ -73,10 +73,7 @@ import Trust
         #expect(reports(events) == [.stepDone(check.step(7, of: 0)), .repaired(check.chain(1))])
         let liar = check.peers[0].id
         #expect(check.verifier.outcome(of: id) == .confirmed(wrongChainCount: 1, doubted: [liar]))
-        let reputations = events.compactMap { event -> Reputation? in
-            if case .keepReputation(let reputation) = event { reputation } else { nil }
-        }
-        #expect(try #require(reputations.last).isShunned(liar, at: 0))
+        #expect(events.contains { if case .convict(liar, nil) = $0 { true } else { false } })
         // Without any attestation, fault attribution ends at its deadline.
         #expect(check.verifier.isAttributingFaults)
         _ = check.verifier.fire(at: .origin + TrustSettings.witnessTimeout)

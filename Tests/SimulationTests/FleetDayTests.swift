@@ -32,6 +32,20 @@ struct FleetDayTests {
         #expect(report.total.shareOfIdle(.unused) < 0.02 && report.finishedShare > 0.85)
     }
 
+    @Test(.slow, arguments: 1...UInt64(4))
+    func `liars deliver nothing, and a dishonest gateway gets no honest car convicted`(seed: UInt64)
+    {
+        var day = settings(from: 60)
+        (day.seed, day.warmUp, day.length) = (seed, .minutes(2), .hours(2))
+        (day.requestCount, day.liarsPerMillion, day.liesPerMillion) = (1_500, 130_000, 1_000_000)
+        day.setTokenCounts(prompt: 20, response: 10)
+        let report = FleetDay(day).run()
+        show("\(report.batch), \(report.convictedCount) of \(report.liarCount) liars")
+        #expect(report.batch.isFinished && report.batch.deliveredCount == 1_500)
+        #expect(report.batch.wrongCount == 0 && report.convictedCount > 0)
+        #expect(report.falseConvictionCount == 0 && report.refutedCount > 0)
+    }
+
     @Test(.slow) func `at twice the capacity, the excess is refused and the rest completes`() throws
     {
         var day = settings(from: 60)

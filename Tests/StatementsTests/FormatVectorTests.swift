@@ -5,6 +5,7 @@ import Primitives
 import Statements
 import TestVectors
 import Testing
+import Trust
 import Wire
 
 /// Compares payment details, usage and adjustments with the bytes that Python computed from
@@ -44,6 +45,36 @@ struct FormatVectorTests {
         #expect(PolicyMessage.policy(policy).encoded == bytes)
         let decoded = try SignedPolicy(decoding: Array(bytes.dropFirst()))
         #expect(decoded.paymentTerms == terms)
+    }
+
+    @Test func `a batch price has the bytes of another implementation`() throws {
+        let bytes = try ByteVectors("verdicts.json")["policy"]
+        var prices: [PaymentDetails.Price] = [
+            .init(model: "tiny", input: 6, cachedInput: 4, output: 8),
+            .init(model: "*", input: 3, cachedInput: 2, output: 1),
+        ]
+        prices[0].batchAmounts = [3, 2, 4]
+        var terms = PaymentTerms(currency: "EUR", rates: [], gateways: [])
+        terms.details = PaymentDetails()
+        terms.details?.priceLists = [.init(from: january(1), prices: prices)]
+        let policy = SignedPolicy(sequence: 9, terms: terms, rollout: Rollout(), fleet: Self.keys)
+        #expect(PolicyMessage.policy(policy).encoded == bytes)
+        #expect(try SignedPolicy(decoding: Array(bytes.dropFirst())).paymentTerms == terms)
+    }
+
+    @Test func `an export with a conviction has the bytes of another implementation`() throws {
+        let conviction = Conviction(
+            of: member(5), member: member(4), proof: Digest.of(Array("evidence".utf8), for: .blob),
+            status: .proven, at: 1_798_761_600)
+        let report = ConvictionReport(conviction, fleet: Self.fleet, gateway: Self.gateway)
+        let office = try Office()
+        let path = office.path + "/export"
+        try ExportFile.write(to: path, fleet: Self.fleet, customers: [], convictions: [report]) {
+            nil
+        }
+        #expect(try FileBytes.read(path) == ByteVectors("verdicts.json")["export"])
+        let imported = try office.books.importFiles([path], on: office.today).counts.convictions
+        #expect(imported.map(\.member) == [member(4)] && imported[0].status == .reported)
     }
 
     @Test func `a status with a cloned node has the bytes of another implementation`() throws {

@@ -24,9 +24,9 @@ struct InvoiceTests {
         office.terms.details = details
     }
 
-    private func export(_ model: String, onDay day: Int) throws {
+    private func export(_ model: String, onDay day: Int, serial: UInt64 = 1) throws {
         let key = UsageRow.Key(
-            serial: 1, day: Office.newYear, customer: CustomerID(rawValue: 1), model: model,
+            serial: serial, day: Office.newYear, customer: CustomerID(rawValue: 1), model: model,
             isCanceled: false)
         let row = UsageRow(key, ServedTokens(counts: [9, 3_000_000, 500_000, 1_001]))
         let pages = UsagePage.pages(
@@ -54,6 +54,22 @@ struct InvoiceTests {
             .init(model: "*", input: 1_000_000, cachedInput: 0, output: 0))
         #expect(try office.bill(Office.january.next).invoiced == 3_000_000)
         #expect(try office.table("invoice-lines.csv").allSatisfy { $0.last == "from 2027-01" })
+    }
+
+    @Test func `a batch has its own price, which a closed month keeps`() throws {
+        office.terms.details?.priceLists[0].prices[0].batchAmounts = [100_000, 10_000, 1_000_000]
+        for serial in [1, UsageRow.Key.batchMark | 1] {
+            try export("small", onDay: 31, serial: serial)
+        }
+        let total: Int128 = 611_501 + 300_000 + 5_000 + 1_001
+        #expect(try office.bill().invoiced == total)
+        let closed = try office.files()
+        office.terms.details?.priceLists[0].prices[0].batchAmounts = []
+        try office.bill()
+        #expect(try office.files() == closed)
+        let other = try Office()
+        #expect(try other.books.importFiles([office.output], on: other.today).problems == [])
+        #expect(try other.bill().invoiced == total)
     }
 
     @Test func `a month is in doubt until its gateway has exported after its end`() throws {

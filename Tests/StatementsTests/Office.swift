@@ -21,6 +21,8 @@ final class Office {
         gateways: [.init(member: gateway.id)])
     var memberNames: [NodeID: String] = [:]
     var owners = Ownership()
+    /// The time of each convicted member's latest conviction.
+    var convicted: [NodeID: UInt64] = [:]
     var today = newYear + 400
     var outputName = "output"
     private let place: TemporaryDirectory
@@ -82,9 +84,10 @@ final class Office {
 
     @discardableResult
     func bill(_ month: BillingMonth = january, closes: Bool = true) throws -> StatementTotals {
-        try books.writeStatements(
-            for: month, closes: closes, to: output, signer: Self.keys,
-            style: StatementStyle(names: memberNames, owners: owners), on: today)
+        var style = StatementStyle(names: memberNames, owners: owners)
+        style.convicted = convicted
+        return try books.writeStatements(
+            for: month, closes: closes, to: output, signer: Self.keys, style: style, on: today)
     }
 
     /// Sets a member's owner. `day` counts from January 1, 2027.

@@ -39,7 +39,7 @@ struct JobRunTests {
             case .started: break
             case .stalled: try whileStalled()
             case .waiting: whileWaiting(texts.count)
-            case .succeeded(let index, let result, _):
+            case .succeeded(let index, let result, _, _):
                 let text = String(decoding: result.output, as: UTF8.self)
                 #expect(texts.updateValue(text, forKey: index) == nil)
             case .failed(let index, let failure, _): texts[index] = failure.description

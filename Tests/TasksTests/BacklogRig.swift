@@ -50,6 +50,7 @@ final class BacklogRig {
     private var numbers: [UInt64: Int] = [:]
     private(set) var outcomes: [Int: [Int]?] = [:]
     private(set) var evidence: [TaskEvidence] = []
+    private(set) var accusations: [TaskEvidence] = []
     private(set) var misbehaved: [NodeID] = []
     private(set) var paidCount = 0
 
@@ -111,6 +112,14 @@ final class BacklogRig {
         return now.since(start)
     }
 
+    /// Runs the closing checks.
+    func conclude() {
+        guard let job else { return }
+        let start = now
+        client.core.conclude(job, at: now)
+        while client.core.isConcluding(job), now.since(start) < .hours(8) { turn() }
+    }
+
     private func turn() {
         now = now + slice
         guard let job else { return }
@@ -155,6 +164,7 @@ final class BacklogRig {
             switch event {
             case .send(let message): letters.append((message.bytes, member, message.recipient))
             case .refuted(let proof): evidence.append(proof)
+            case .disputed(let proof): accusations.append(proof)
             case .misbehaved(let worker): misbehaved.append(worker)
             case .received: paidCount += 1
             case .backlogsChanged:

@@ -55,9 +55,11 @@ import Testing
             if closes { rig.client.core.closeJob(try #require(rig.job)) }
             rig.client.isOnline = closes
             rig.run(for: closes ? .seconds(1) : .minutes(179))
-            #expect(rig.workers[0].core.backlogs.isEmpty == closes && !rig.workers[0].saved.isEmpty)
+            #expect(
+                rig.workers[0].core.backlogs.purposes.isEmpty == closes
+                    && !rig.workers[0].saved.isEmpty)
             rig.run(for: closes ? .seconds(3) : .minutes(2))
-            #expect(rig.workers[0].core.backlogs.isEmpty && rig.workers[0].saved.isEmpty)
+            #expect(rig.workers[0].core.backlogs.purposes.isEmpty && rig.workers[0].saved.isEmpty)
         }
     }
 
@@ -128,6 +130,33 @@ import Testing
         #expect(
             evidence.receipt.isSigned(
                 for: evidence.task.description, by: evidence.record.signingKey, suite: .simulated))
+    }
+
+    @Test func `closing checks give each worker three, and find a fault in its last result`() {
+        let rig = BacklogRig(workerCount: 4, taskCount: 40)
+        rig.check = .later(rank: 0)
+        rig.finish()
+        rig.conclude()
+        #expect(rig.finishedCount == 40 + 4 * 3 && rig.evidence.isEmpty)
+
+        let late = BacklogRig(workerCount: 4, taskCount: 40)
+        let faulty = late.workers[0]
+        late.check = .later(rank: 0)
+        faulty.tamper = { faulty.finishedCount < 9 ? $0 : $0.reversed() }
+        late.finish()
+        #expect(faulty.finishedCount == 10 && late.evidence.isEmpty && !late.isRight)
+        late.conclude()
+        #expect(Set(late.evidence.map(\.record.id)) == [faulty.keys.id])
+    }
+
+    @Test func `two workers that disagree without a third are both accused, and none convicted`() {
+        let rig = BacklogRig(workerCount: 2, taskCount: 8)
+        rig.check = .later(rank: 0)
+        rig.workers[0].tamper = { $0.reversed() }
+        rig.finish()
+        rig.conclude()
+        #expect(rig.evidence.isEmpty)
+        #expect(Set(rig.accusations.map(\.record.id)) == Set(rig.workers.map(\.keys.id)))
     }
 
     @Test(arguments: [[1, 2], [1, 2, 3, 4, 5], [1, 2, 3, 1_000_000]])

@@ -42,7 +42,7 @@ import Testing
         core.setBacklogRefusals([.busy], at: now)
         try expectSent("busy")
         try exchange("last", for: nil)
-        #expect(core.backlogs.isEmpty)
+        #expect(core.backlogs.purposes.isEmpty)
         // The last fill has overtaken this one.
         core.receive(try BacklogFill(decoding: vectors["fill"]), from: client, at: now)
         #expect(core.backlogs.start() == nil)

@@ -73,6 +73,7 @@ final class TaskRig {
     private(set) var members: [Member]
     private(set) var now = Instant.origin + .seconds(1)
     private(set) var evidence: [TaskEvidence] = []
+    private(set) var accusations: [TaskEvidence] = []
     private(set) var misbehaved: [NodeID] = []
     private(set) var timedOut: [NodeID] = []
     /// The work for which clients pay each worker.
@@ -178,10 +179,13 @@ final class TaskRig {
             }
         case .work(let work): perform(work, on: member)
         case .refuted(let proof): evidence.append(proof)
+        case .disputed(let proof): accusations.append(proof)
         case .misbehaved(let id): misbehaved.append(id)
         case .timedOut(let id): timedOut.append(id)
         case .earned(let work, let worker, _): earned[worker, default: 0] += work
-        case .worked, .confirmed, .referred, .sought, .generated, .received, .backlogsChanged: break
+        case .worked, .confirmed, .referred, .sought, .generated, .received, .backlogsChanged,
+            .doubted:
+            break
         }
     }
 

@@ -79,7 +79,8 @@ open class Peer: NetworkNode<PeerAddress> {
         case .storeManifest(let manifest): stored.append(manifest)
         case .unload(let model): unloaded.append(model)
         case .blocks(let work): blockWork.append(work)
-        case .keepEvidence(let proof): evidence.append(proof)
+        case .keepConviction(_, let bytes?):
+            if let proof = try? Evidence(decoding: bytes) { evidence.append(proof) }
         case .stage(.openCache(let offer)) where !ignoresOffers:
             openCacheCount += 1
             openedModel = offer.model

@@ -14,7 +14,7 @@ struct ReputationTests {
         #expect(one.checksPerMillion(of: peer, least: 20_000, at: 10) == 20_000)
         #expect(one.faultCount(of: peer, at: 10) == 1 && one.faultCount(of: peer, at: day) == 0)
         #expect(!one.isNew(peer, at: 20 * day) && one.isNew(peer, at: 30 * day))
-        other.note(.lied, of: peer, at: 5)
+        other.ban(peer, for: TrustSettings.banSeconds, at: 5)
         one.merge(try Reputation(decoding: other.encoded))
         #expect(one.isShunned(peer, at: 6 * day) && !one.isShunned(peer, at: 8 * day))
     }

@@ -62,8 +62,9 @@ extension Limits {
     /// Beyond this, all nodes of the wrong chain are only marked as suspect.
     public static let inquestCount = 4
     /// The maximum number of evidence files, which prove that a node signed a wrong result, in a
-    /// data directory. No more are written.
-    public static let evidenceCount = 16
+    /// data directory, and their size in all. No more are written.
+    public static let evidenceCount = 4_096
+    public static let evidenceByteCount = 4 << 30
 
     // MARK: fleets
 

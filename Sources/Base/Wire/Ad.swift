@@ -66,6 +66,9 @@ public enum Topic {
         NodeID(Digest.of(model, block, for: .layerTopic).raw)
     }
 
+    /// The topic under which a fleet's gateways announce themselves: that of no model's layers.
+    public static let gateways = layers(of: Digest(.zero), block: 0)
+
     /// The DHT key (topic) for looking up a model's provider records by the model's name.
     public static func name(_ name: String) -> NodeID {
         NodeID(Digest.of(Array(name.utf8), for: .nameTopic).raw)

@@ -107,6 +107,12 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case askVouchers = 0x88
     case vouchers = 0x89
 
+    // Verdicts
+    case askVerdicts = 0x8A
+    case verdicts = 0x8B
+    case askProof = 0x8C
+    case proofPart = 0x8D
+
     // Policies
     case policyVersion = 0x90
     case askPolicy = 0x91
@@ -130,6 +136,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case blobProgress = 0xAC
     case fillBacklog = 0xAD
     case backlogStatus = 0xAE
+    case dispute = 0xAF
 
     // Tensor parallelism
     case askHelp = 0xB0
@@ -146,7 +153,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     /// The protocol modules to which a node dispatches incoming messages.
     public enum Module: Sendable {
         case kademlia, gossip, pieces, pipelines, reachability, circle
-        case accounting, collection, policies, tasks, groups, blocks
+        case accounting, collection, verdicts, policies, tasks, groups, blocks
     }
 
     /// The protocol that handles this kind of message.
@@ -175,10 +182,11 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .circle
         case .claim, .voucher, .groupClaim: .accounting
         case .askVouchers, .vouchers: .collection
+        case .askVerdicts, .verdicts, .askProof, .proofPart: .verdicts
         case .policyVersion, .askPolicy, .policy, .askStatus, .status: .policies
         case .askWorker, .workerStatus, .offerTask, .askTask, .taskStatus, .taskDone, .closeTask,
             .askBlob, .blobPart, .sharesBlobs, .blobSource, .shareBlob, .blobProgress,
-            .fillBacklog, .backlogStatus:
+            .fillBacklog, .backlogStatus, .dispute:
             .tasks
         case .askHelp, .helpGranted, .helpDeclined: .groups
         case .askBlocks, .blocksHeld, .askBlock, .blockPart, .eraseBlocks: .blocks

@@ -10,6 +10,8 @@ public struct PaymentDetails: Hashable, Sendable {
         public var input: UInt64
         public var cachedInput: UInt64
         public var output: UInt64
+        /// The same three amounts for the Batch API, or none if batches cost the same.
+        public var batchAmounts: [UInt64] = []
 
         /// The name of the price that applies to the models that have none of their own.
         public static let anyModel = "*"
@@ -18,6 +20,13 @@ public struct PaymentDetails: Hashable, Sendable {
             (self.model, self.input, self.cachedInput, self.output) = (
                 model, input, cachedInput, output
             )
+        }
+
+        /// The price of a batch's tokens, if they have one of their own.
+        public var ofBatches: Price? {
+            guard batchAmounts.count == 3 else { return nil }
+            let all = batchAmounts
+            return Price(model: model, input: all[0], cachedInput: all[1], output: all[2])
         }
     }
 
@@ -119,7 +128,42 @@ public struct PaymentDetails: Hashable, Sendable {
     }
 }
 
+/// The batch prices come last wherever details are written, so that older readers need not know
+/// them. They are left out if there are none.
+extension PaymentDetails {
+    public var hasBatchPrices: Bool {
+        priceLists.contains { $0.prices.contains { $0.ofBatches != nil } }
+    }
+
+    public func writeBatchPrices(to writer: inout ByteWriter) {
+        for price in hasBatchPrices ? priceLists.flatMap(\.prices) : [] {
+            writer.writeVarint(price.batchAmounts.count)
+            for amount in price.batchAmounts { writer.writeVarint(amount) }
+        }
+    }
+
+    public mutating func readBatchPrices(from reader: inout ByteReader) throws(WireError) {
+        guard !reader.isAtEnd else { return }
+        var lists = priceLists
+        for list in lists.indices {
+            for index in lists[list].prices.indices {
+                let count = try reader.readCount(limit: 3)
+                guard count % 3 == 0 else { throw .invalid }
+                for _ in 0..<count {
+                    lists[list].prices[index].batchAmounts.append(try reader.readPrice())
+                }
+            }
+        }
+        priceLists = lists
+    }
+}
+
 extension [PaymentDetails.Price] {
+    /// The price of a row of usage, if it has one.
+    public subscript(usage key: UsageRow.Key) -> Element? {
+        self[model: key.model].map { key.isOfBatch ? $0.ofBatches ?? $0 : $0 }
+    }
+
     /// The price of the model with this name, if it has one.
     public subscript(model name: String) -> Element? {
         ModelName.find(name, among: self, by: \.model).first

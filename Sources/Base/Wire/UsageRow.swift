@@ -34,7 +34,10 @@ public struct ServedTokens: Hashable, Sendable {
 /// copied, restored and imported any number of times.
 public struct UsageRow: Hashable, Sendable {
     public struct Key: Hashable, Sendable {
-        /// The random number of the server's process.
+        /// The bits that are all set in the serial of a batch, and never in that of a process.
+        public static let batchMark: UInt64 = 0xFFFFF << 44
+
+        /// The random number of the server's process, or of a batch.
         public var serial: UInt64
         public var day: CalendarDay
         public var customer: CustomerID
@@ -48,6 +51,8 @@ public struct UsageRow: Hashable, Sendable {
             (self.serial, self.day, self.customer) = (serial, day, customer)
             (self.model, self.isCanceled) = (model, isCanceled)
         }
+
+        public var isOfBatch: Bool { serial >= Self.batchMark }
 
         public var encoded: [UInt8] {
             var writer = ByteWriter()

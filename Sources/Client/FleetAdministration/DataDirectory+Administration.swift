@@ -5,6 +5,7 @@ import Primitives
 import Runtime
 public import Statements
 public import Store
+import Trust
 import Wire
 
 /// What an operator reads from the data directory that holds a fleet's key.
@@ -29,7 +30,9 @@ extension DataDirectory {
         let owners = try owners(of: roster.members)
         let gateways = Self.policies(of: roster.fleet, in: path).terms?.details?.names ?? [:]
         let names = roster.members.filter { !$0.name.isEmpty }.map { ($0.id, $0.name) }
-        return StatementStyle(names: gateways.merging(names) { $1 }, owners: owners)
+        var style = StatementStyle(names: gateways.merging(names) { $1 }, owners: owners)
+        style.convicted = try convictedMembers(of: roster).mapValues(\.seconds)
+        return style
     }
 
     /// Opens the fleet's collected vouchers. Throws if its policy has no terms of payment.

@@ -95,14 +95,16 @@ extension AnswerLoop {
             feedChains(of: job, at: now)
             if !job.isEmpty || !job.chained.isEmpty { job.usedAt = now }
             let idleTime = now.since(job.usedAt)
-            guard idleTime >= Self.times.idle,
+            guard idleTime >= Self.times.idle, !conclude(job),
                 idleTime >= Self.times.unsettled || delegated.jobs.count > Self.unsettledCount
                     || session.loop.node.backlogJobs.isSettled(job.id)
             else { continue }
             session.loop.with { $0.closeJob(job.id, at: $1, into: &$2) }
             delegated.jobs[key] = nil
         }
-        delegated.nextDeadline = delegated.jobs.isEmpty ? .never : now + Self.times.look
+        reportConclusions()
+        let isIdle = delegated.jobs.isEmpty && delegated.conclusions.isEmpty
+        delegated.nextDeadline = isIdle ? .never : now + Self.times.look
     }
 
     private mutating func submitWaiting(of job: Job) {
@@ -162,6 +164,7 @@ extension AnswerLoop {
             return job.declined.append(place.request)
         }
         entry.responses[place.answer] = response
+        entry.answeredAt = min(entry.answeredAt, SystemClock.wallSeconds())
         if entry.tickets.isEmpty { resume(place.request) }
     }
 
@@ -169,6 +172,7 @@ extension AnswerLoop {
     private mutating func resume(_ id: ClientRequestID) {
         guard let entry = undelegate(id), let model = entry.request.model else { return }
         let (request, prompts) = (entry.request, entry.tokenPrompts)
+        let tasks = request.asked.wantsRecord ? entry.tasks : nil
         do { try request.reserveQuota(for: prompts) } catch { return fail(id, .refused(error)) }
         guard addAnswers(prompts, to: request, model, entry.residence) else { return }
         for (index, answer) in request.answers.enumerated() {
@@ -177,7 +181,10 @@ extension AnswerLoop {
                 request.reportBeginning(of: index, [], model)
                 let isUnverified =
                     !response.isConfirmed && session.loop.node.isUnverified(response.worker)
-                answer.generation.take(generated: response.tokens, isUnverified: isUnverified)
+                answer.generation.take(
+                    generated: response.tokens, cachedCount: response.cachedCount,
+                    isUnverified: isUnverified)
+                answer.note(response, of: tasks?[index], arrivedAt: entry.answeredAt)
                 while answer.generation.adoptToken() {
                     request.chargeTokens(of: index, on: session.loop.node)
                 }

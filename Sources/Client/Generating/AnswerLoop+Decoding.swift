@@ -228,11 +228,13 @@ extension AnswerLoop {
                 at: SystemClock.now())
         }
         request.reportRest(of: place.answer)
-        if request.trace == nil {
-            request.reportEnd(of: place.answer, answer)
+        let report = { [keys = settings.session.storeKeys] answer in
+            request.reportEnd(of: place.answer, answer, issuer: keys)
+        }
+        if request.trace == nil, !request.asked.wantsRecord || id == nil {
+            report(answer)
         } else {
-            closing.append(
-                ClosingAnswer(answer, request: id) { request.reportEnd(of: place.answer, $0) })
+            closing.append(ClosingAnswer(answer, request: id, report: report))
         }
         if let matcher = request.answers[place.answer].generation.matcher {
             request.model?.grammars.keep(matcher)

@@ -101,6 +101,12 @@ public final class AnswerService: Sendable {
         messages.require { loop in for id in ids { loop.remove(id) } }
     }
 
+    /// Runs the closing checks of the workers that have answered a customer's batches, and calls
+    /// back once they have ended.
+    public func conclude(for customer: CustomerID, completion: @escaping @Sendable () -> Void) {
+        messages.require { $0.conclude(for: customer, then: completion) }
+    }
+
     /// Pauses or resumes generation for a request, to apply backpressure from a slow client.
     public func hold(_ id: ClientRequestID, _ isHeld: Bool) {
         messages.require { $0.hold(id, isHeld) }

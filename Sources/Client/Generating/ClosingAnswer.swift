@@ -28,6 +28,7 @@ struct ClosingAnswer {
             switch event {
             case .receiptArrived(let receipt) where receipt.request == request:
                 answer.stats.receiptCount += 1
+                answer.receipts.append(receipt)
             case .hopMeasured(let hop) where hop.request == request:
                 if !answer.stats.hops.contains(where: { $0.from == hop.from }) {
                     answer.stats.hops.append(hop)

@@ -25,6 +25,8 @@ struct DelegatedRequests {
         /// The tickets of the open tasks, and the responses so far, both by the response's index.
         var tickets: [Int: UInt64] = [:]
         var responses: [Int: GenerationOutcome.Response] = [:]
+        /// The Unix time at which the first of those arrived.
+        var answeredAt = UInt64.max
         fileprivate var isSubmitted = false
 
         init(
@@ -142,6 +144,8 @@ struct DelegatedRequests {
 
     var requests: [ClientRequestID: Request] = [:]
     var jobs: [Job.Key: Job] = [:]
+    /// The batches that wait for the closing checks of their customer's jobs.
+    var conclusions: [(customer: CustomerID, completion: @Sendable () -> Void)] = []
     /// When the jobs next have to be looked after, even if nothing happens.
     var nextDeadline = Instant.never
 }

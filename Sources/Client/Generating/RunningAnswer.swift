@@ -1,5 +1,9 @@
 import Chats
+import Identity
+import Images
 import Primitives
+import ResponseRecords
+import Tasks
 import TextGeneration
 import Tokenizers
 import Transformers
@@ -20,6 +24,11 @@ final class RunningAnswer: @unchecked Sendable {
     let collector: Collector
     let isShortened: Bool
     private let model: TextModel
+    private let images: [PlannedImage]
+    /// The workers that have generated the response from their backlogs.
+    private(set) var workerAuthorship = Authorship()
+    /// What they have signed, if the response needs a record.
+    private var signed: (response: GenerationOutcome.Response, task: GenerationTask)?
     /// The number of a response's tokens whose logprobs have been sent to the API client.
     private var reportedCount = 0
     /// The names of the computers that have run layers of the response, as the user sees them.
@@ -49,7 +58,7 @@ final class RunningAnswer: @unchecked Sendable {
         let collector = Collector()
         self.collector = collector
         self.model = model.text
-        isShortened = prompt.isShortened
+        (isShortened, images) = (prompt.isShortened, prompt.images)
         heldTokenCount = request.trace?.heldTokenCount
         generation = try DistributedGeneration(
             model.text, promptIDs: prompt.ids, settings: prompt.settings,
@@ -66,6 +75,22 @@ final class RunningAnswer: @unchecked Sendable {
         generation.orderPolicy = model.orderPolicy
         generation.orderPolicy?.heldTokenCount = heldTokenCount
         generation.orderPolicy?.hasTextStops = stops != nil || !prompt.settings.stopStrings.isEmpty
+    }
+
+    /// - Parameter task: Nil unless the response needs a record.
+    func note(_ response: GenerationOutcome.Response, of task: GenerationTask?, arrivedAt: UInt64) {
+        workerAuthorship = Authorship(
+            response.signers.map(\.record.id), isChecked: response.isConfirmed, at: arrivedAt)
+        signed = task.map { (response, $0) }
+    }
+
+    func record(of answer: Answer) -> ResponseRecord {
+        var record = ResponseRecord(
+            answer, of: model, settings: generation.settings, tokenLimit: generation.tokenLimit,
+            stopString: generation.stopString)
+        record.images = images.map { .init(file: $0.image.file.bytes, tokenLimit: $0.tokenLimit) }
+        if let signed { record.add(signed.response, to: signed.task) }
+        return record
     }
 
     var reasoningTokenCount: Int { (generation.forcing as? ReasoningBudget)?.tokenCount ?? 0 }

@@ -1,10 +1,12 @@
 import Chats
+import Identity
 import Images
 import MeshNode
 import MeshSession
 import Pipelines
 import Platform
 import Primitives
+import ResponseRecords
 import Synchronization
 import TextGeneration
 import Transformers
@@ -138,13 +140,12 @@ final class RunningRequest: @unchecked Sendable {
         answers[index].hasBegun = true
         account?.begin(prompt: index / asked.answerCount)
         let answer = answers[index].generation.answer
-        emit(
-            .began(
-                answer: index,
-                AnswerBeginning(
-                    model: model.traits, promptTokenCount: answer.promptIDs.count,
-                    seed: answer.seed, promptEnd: model.text.end(ofPrompt: answer.promptIDs),
-                    isShortened: answers[index].isShortened)))
+        var beginning = AnswerBeginning(
+            model: model.traits, promptTokenCount: answer.promptIDs.count, seed: answer.seed,
+            promptEnd: model.text.end(ofPrompt: answer.promptIDs),
+            isShortened: answers[index].isShortened)
+        beginning.variant = model.variant(for: asked, answers[index].generation.settings.precision)
+        emit(.began(answer: index, beginning))
     }
 
     /// Emits the logprobs of a prompt's tokens, which are known before the first output.
@@ -215,7 +216,7 @@ final class RunningRequest: @unchecked Sendable {
     }
 
     /// Emits a response's last event, with its finish reason and token counts.
-    func reportEnd(of index: Int, _ answer: Answer) {
+    func reportEnd(of index: Int, _ answer: Answer, issuer: NodeKeys) {
         if let trace {
             var named = answer
             named.names = names
@@ -235,7 +236,11 @@ final class RunningRequest: @unchecked Sendable {
             isUnverified: answer.stats.isUnverified,
             loadMicroseconds: answer.stats.loadMicroseconds,
             reasoningTokenCount: wantsText ? answers[index].reasoningTokenCount : 0)
-        end.isCutShort = answer.isCutShort
+        (end.isCutShort, end.authorship) = (answer.isCutShort, answer.authorship)
+        end.authorship.add(answers[index].workerAuthorship)
+        if asked.wantsRecord, wantsText {
+            end.record = answers[index].record(of: answer).json(signedBy: issuer)
+        }
         emit(.ended(answer: index, end))
     }
 }

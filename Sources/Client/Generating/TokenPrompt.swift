@@ -1,4 +1,5 @@
 import Chats
+import Grammars
 import JSON
 import Primitives
 import TextGeneration
@@ -23,6 +24,9 @@ extension OpenedModel {
     /// for each response that the request asks for.
     func prompts(of request: AnswerRequest) throws(InvalidRequest) -> [TokenPrompt] {
         let prepared = try grammars.prepare(request, for: traits)
+        if request.wantsRecord, let grammar = prepared.grammar, grammar.encoded == nil {
+            throw .template("A record can't hold a schema with a number beyond JSON's range.")
+        }
         var prompts: [TokenPrompt] = []
         for prompt in prepared.prompts {
             var images: [PlannedImage] = []

@@ -3,9 +3,13 @@ import Platform
 import Primitives
 import Synchronization
 import Tasks
+import Trust
 
 /// A job on the mesh, as the thread that submits its tasks sees it. `OpenJobs` is its other end.
 final class MeshTaskPool: TaskPool, Sendable {
+    /// How far the closing checks of the results so far have come.
+    enum Conclusion { case due, wanted, running, done }
+
     struct State {
         var demand = 4
         /// The tasks that the client's event loop has yet to pass to its node.
@@ -14,19 +18,24 @@ final class MeshTaskPool: TaskPool, Sendable {
         /// The numbers of a job's tasks that have not ended.
         var open: Set<Int> = []
         var isClosed = false
+        var conclusion = Conclusion.done
     }
 
     let state = Mutex(State())
     let changes = Wakeup()
     private let messages: Mailbox<SessionLoop.Message>
+    private let board: ConvictionBoard
 
-    init(_ messages: Mailbox<SessionLoop.Message>) { self.messages = messages }
+    init(_ messages: Mailbox<SessionLoop.Message>, _ board: ConvictionBoard) {
+        (self.messages, self.board) = (messages, board)
+    }
 
     var demand: Int { state.withLock { $0.demand } }
 
     func submit(_ task: TaskBundle, number: Int) {
         let isFirst = state.withLock { state in
             state.open.insert(number)
+            state.conclusion = .due
             state.submitted.append((task, number))
             return state.submitted.count == 1
         }
@@ -54,6 +63,16 @@ final class MeshTaskPool: TaskPool, Sendable {
         }
         return state.withLock { $0.finished.isEmpty ? nil : $0.finished.removeFirst() }
     }
+
+    func conclude(within time: Interval) -> Bool {
+        state.withLock { if $0.conclusion == .due { $0.conclusion = .wanted } }
+        wakeLoop()
+        func isDone() -> Bool { state.withLock { $0.conclusion == .done || $0.isClosed } }
+        changes.wait(until: SystemClock.now() + time, for: isDone)
+        return isDone()
+    }
+
+    func recalls(_ result: Authorship) -> Bool { board.current.recalls(result) }
 
     func close() {
         state.withLock { $0.isClosed = true }

@@ -48,6 +48,7 @@ struct OpenJobs {
                     FinishedTask(number: $0.number, result: .failure(.noWorker(.busy)), worker: "")
                 }
                 Self.hand(busy, demand: 1, to: job.pool)
+                job.pool.state.withLock { $0.conclusion = .done }
                 return isClosed
             }
             guard !isClosed else {
@@ -68,12 +69,33 @@ struct OpenJobs {
             let finished = reports.map { report in
                 let other = here.contains(report.worker) ? nil : report.worker
                 let name = other.map(names.label) ?? FinishedTask.thisComputer
-                return FinishedTask(number: report.number, result: report.result, worker: name)
+                var task = FinishedTask(number: report.number, result: report.result, worker: name)
+                if let worker = report.worker, worker != loop.node.id {
+                    task.authorship = Authorship(
+                        [worker], isChecked: report.isConfirmed, at: SystemClock.wallSeconds())
+                }
+                return task
             }
             Self.hand(finished, demand: loop.node.demand(of: id), to: job.pool)
+            Self.conclude(id, of: job.pool, &loop)
             return false
         }
         return readers
+    }
+
+    private static func conclude(_ id: JobID, of pool: MeshTaskPool, _ loop: inout NodeLoop) {
+        let hasEnded = pool.state.withLock { state in
+            if state.conclusion == .wanted {
+                loop.with { node, now, _ in node.conclude(id, at: now) }
+                state.conclusion = .running
+            }
+            guard state.conclusion == .running, !loop.node.isConcluding(id),
+                !loop.isSettlingDispute
+            else { return false }
+            state.conclusion = .done
+            return true
+        }
+        if hasEnded { pool.changes.signal() }
     }
 
     private static func hand(_ finished: [FinishedTask], demand: Int, to pool: MeshTaskPool) {

@@ -6,6 +6,7 @@ public import Primitives
 import Runtime
 import Store
 public import Tasks
+public import Trust
 import Wire
 
 /// Lets any thread run tasks on the mesh through a `SessionThread`.
@@ -22,6 +23,10 @@ public struct SessionLink: Sendable {
 
     public let settings: ClientSettings
     let messages: Mailbox<SessionLoop.Message>
+    let board = ConvictionBoard()
+
+    /// The convictions that the client knows of, which decide what results are recalled.
+    public var convictions: Convictions { board.current }
 
     /// Lets nodes download a stored model from this process, if it belongs to a circle.
     public func offerToCircle(_ digest: Digest) {
@@ -48,7 +53,7 @@ public struct SessionLink: Sendable {
         customer: CustomerID = .owner, subject: String = "job"
     ) -> (any TaskPool)? {
         guard settings.audience(of: .task) == .mesh else { return nil }
-        let (pool, localNode) = (MeshTaskPool(messages), settings.findNode()?.id)
+        let (pool, localNode) = (MeshTaskPool(messages, board), settings.findNode()?.id)
         var scope = WorkerScope(includesSelf: localWorker == .thisProcess)
         if localWorker == .none { scope.excluded = localNode }
         let job = OpenJobs.Request(

@@ -42,6 +42,7 @@ public struct SessionLoop: ~Copyable {
         link = SessionLink(
             settings: settings,
             messages: Mailbox(capacity: Limits.sessionMessageCount, doorbell: loop.doorbell))
+        link.board.update(loop.node.convictions)
         readers = ReaderNotices(settings)
         let delay = settings.peers.isEmpty ? .zero : Self.peerSearchInterval
         nextPeerSearch = settings.isAlone ? .never : SystemClock.now() + delay
@@ -58,6 +59,7 @@ public struct SessionLoop: ~Copyable {
         searchForPeers()
         settings.tendHub?(&loop)
         defer {
+            link.board.update(loop.node.convictions)
             if loop.takeSignal() {
                 wasSignalled = true
                 settings.onSignal?()

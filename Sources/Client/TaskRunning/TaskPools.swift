@@ -3,6 +3,7 @@ public import Platform
 public import Primitives
 import Runtime
 public import Tasks
+public import Trust
 import Wire
 public import Workloads
 
@@ -28,6 +29,9 @@ public final class TaskPools {
         settings = session.settings
         self.session = session
     }
+
+    /// The convictions that the session knows of, if there is one.
+    public var convictions: Convictions { session?.convictions ?? Convictions() }
 
     /// Whether tasks may leave this computer. It may read files.
     public var mayUseMesh: Bool { settings.audience(of: .task) == .mesh }

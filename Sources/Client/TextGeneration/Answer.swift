@@ -33,6 +33,12 @@ public struct Answer: Sendable {
     /// The stages that computed a response, in order. Empty if everything was computed in this
     /// process.
     public var chain: [StageAssignment] = []
+    /// Every other node that has computed a part of it, on any chain.
+    public var authorship = Authorship()
+    /// The signed receipts of those stages, if they were waited for.
+    public var receipts: [StageReceipt] = []
+    /// The places in `ids` of the tokens that were chosen in the model's place.
+    public var forcedPlaces: [Int] = []
     /// The names of the user's computers, if the request was traced.
     public var names = NodeNames()
     public var stats = AnswerStats()
@@ -124,7 +130,7 @@ extension Answer {
     /// finish reason.
     mutating func take(_ generation: Generation, _ writer: AnswerText) {
         ids = Array(generation.answerIDs)
-        text = writer.text
+        (text, forcedPlaces) = (writer.text, writer.forcedPlaces)
         likelihoods = generation.likelihoods
         sampling = generation.settings.sampling
         precision = generation.settings.precision
@@ -142,6 +148,7 @@ struct AnswerText {
     private final class Box {
         var stops: any TextStops
         var forcing: (any TokenForcing)?
+        var forcedID: Int?
 
         init(_ stops: any TextStops) { self.stops = stops }
     }
@@ -152,6 +159,8 @@ struct AnswerText {
     private let box: Box
     private let onText: (String) -> Void
     private(set) var text = ""
+    private(set) var forcedPlaces: [Int] = []
+    private var tokenCount = 0
     var stops: any TextStops {
         get { box.stops }
         nonmutating set { box.stops = newValue }
@@ -161,7 +170,12 @@ struct AnswerText {
         nonmutating set { box.forcing = newValue }
     }
     /// Returns the token that the response has to continue with, if any.
-    var nextForcedToken: () -> Int? { { [box] in box.forcing?.nextToken() } }
+    var nextForcedToken: () -> Int? {
+        { [box] in
+            box.forcedID = box.forcing?.nextToken()
+            return box.forcedID
+        }
+    }
     /// Whether a response's text contains a stop string, perhaps only in the part that was flushed
     /// after the last token.
     var isStopped: Bool { stops.found != nil }
@@ -184,6 +198,8 @@ struct AnswerText {
     /// Decodes a generated token and streams the text that it adds. Returns false if a stop string
     /// was found.
     mutating func append(_ id: Int) -> Bool {
+        if box.forcedID.take() == id { forcedPlaces.append(tokenCount) }
+        tokenCount += 1
         let more = decoder.append(id)
         box.forcing?.read(more)
         show(box.stops.append(more))

@@ -181,6 +181,8 @@ public final class DistributedGeneration {
     public var hasFirstToken: Bool { firstAt != nil }
     /// The number of tokens that have passed through the chain, or were restored there.
     public var readTokenCount: Int { generation.acceptedCount }
+    /// The most tokens that the settings and the context allow the response.
+    public var tokenLimit: Int { generation.positionCountMaximum - generation.promptCount }
     public var generatedTokenCount: Int { generation.answerIDs.count }
     /// The logprobs of the tokens generated so far, if the settings request them.
     public var likelihoods: [LogProbabilities] { generation.likelihoods }
@@ -305,6 +307,7 @@ public final class DistributedGeneration {
             if loop.node.isUnverified(step.request, chain: answer.chain) {
                 answer.stats.isUnverified = true
             }
+            noteAuthorship(of: step.request, loop.node)
             if let privateSequence {
                 privateSequence.receive(step)
                 return nil
@@ -351,6 +354,18 @@ public final class DistributedGeneration {
         return .promptExceedsCaches(
             tokenCount: count, limit: limit, missingByteCount: UInt64(clamping: sizes[0] - sizes[1])
         )
+    }
+
+    /// Notes that the current chain has returned a result.
+    private func noteAuthorship(of request: RequestID, _ node: borrowing Node) {
+        let isChecked = if case .confirmed = node.checkOutcome(of: request) { true } else { false }
+        let (own, known) = (node.id, answer.authorship)
+        let new = answer.chain.lazy.map(\.node).filter {
+            $0 != own && !(isChecked ? known.checked : known.unchecked).contains($0)
+        }
+        guard !new.isEmpty else { return }
+        answer.authorship.add(
+            Authorship(Array(new), isChecked: isChecked, at: SystemClock.wallSeconds()))
     }
 
     private func take(_ stages: [StageAssignment]) {
@@ -594,13 +609,14 @@ extension DistributedGeneration {
             max(0, figures.draftedCount - before.draftedCount),
             acceptedCount: max(0, figures.acceptedCount - before.acceptedCount))
         if loop.node.isUnverified(request, chain: answer.chain) { answer.stats.isUnverified = true }
+        noteAuthorship(of: request, loop.node)
         if isHeld { loop.with { $0.halt(request, at: $1, into: &$2) } }
     }
 
     /// Takes the tokens that a worker has generated from the prompt, for `adoptToken`.
-    public func take(generated tokens: [Int], isUnverified: Bool) {
+    public func take(generated tokens: [Int], cachedCount: Int, isUnverified: Bool) {
         (startedAt, reportedIDs) = (SystemClock.now(), tokens[...])
-        answer.stats.isUnverified = isUnverified
+        (answer.stats.cachedTokenCount, answer.stats.isUnverified) = (cachedCount, isUnverified)
     }
 
     /// Adds the next token that the stage has reported to the response. Returns false if there is

@@ -21,6 +21,8 @@ public final class TextModel: Sendable {
     /// The chat template; nil if the model has none and its special tokens match no known family.
     /// Prompts are then completed as plain text.
     public let template: ChatTemplate?
+    /// The source that has replaced the model's own chat templates, if any.
+    public let replacedTemplate: String?
     /// Whether the chat template renders a message's text only if it comes as typed content parts.
     private let needsTypedParts: Bool
     /// The model's recommended sampling settings, used where a request specifies none.
@@ -50,7 +52,7 @@ public final class TextModel: Sendable {
             throw DataError(
                 "Cannot use the model \(manifest.name): \(ModelStore.sentence(of: error)).")
         }
-        self.manifest = manifest
+        (self.manifest, replacedTemplate) = (manifest, chatTemplate)
         advisedSampling = store.advisedSampling(of: manifest.digest)
         // A corrupt MTP layer is fetched again, but responses do not wait for it.
         let piece = manifest.mtpIndex.map { manifest.pieces[$0] }

@@ -268,6 +268,7 @@ public struct GatewayServer: ~Copyable {
             let builtIn = settings.service.session.isAlone ? [EmbeddedModel.name] : []
             let tallies = settings.customers.tallies
             let (metrics, batches) = (metrics.current, batches.metrics)
+            let convictions = service.session.convictions
             service.look { [complete = completion(for: id)] view in
                 let names = view.models.filter(\.generatesText).map(\.name) + builtIn
                 var text = MetricsText()
@@ -276,6 +277,7 @@ public struct GatewayServer: ~Copyable {
                 text.add(images: view.images)
                 text.add(customers: tallies)
                 text.add(view.health)
+                text.add(convictions)
                 complete(
                     .success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
             }

@@ -16,7 +16,7 @@ public final class UsageJournal: Sendable {
     }
 
     private struct State: ~Copyable {
-        let serial = randomPositiveNumber()
+        let serial = randomPositiveNumber() % UsageRow.Key.batchMark
         var entries: [UsageRow.Key: Entry] = [:]
         var byteCount = 0
         /// The file is locked for as long as its process writes to it.

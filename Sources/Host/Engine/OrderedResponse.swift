@@ -106,6 +106,7 @@ final class OrderedResponse: @unchecked Sendable {
         figures.acceptedCount = generation.heldDraftCount
         figures.plainMicroseconds = Int(generation.plainStepTime.microseconds)
         (progress.figures, progress.isFinished) = (figures, isFinished)
+        progress.isUnsuitable = matcher?.isExhausted == true
         return .generated(request, seat: seat, progress)
     }
 }

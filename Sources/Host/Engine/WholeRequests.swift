@@ -65,7 +65,8 @@ extension StageEngine {
             order.constraints.isEmpty || constraints != nil,
             let response = try? OrderedResponse(order, constraints, shape: cache.forward.shape)
         else {
-            state.untold.append(.declining(order))
+            let isLoaded = state.caches[order.request].flatMap { state.models[$0.model] } != nil
+            state.untold.append(.declining(order, isUnsuitable: isLoaded))
             return false
         }
         let isAsked = state.caches.values.contains { $0.awaitsHead(of: cache.model) }

@@ -45,6 +45,8 @@ public struct NodeLoop: ~Copyable {
     var outbox = Outbox()
     var openedCaches = OpenedCaches()
     var weightChecks = WeightCheckSchedule()
+    var convictionWatch = ConvictionWatch()
+    var auditor: Auditor
     var ledger: LedgerFeed?
     let answers: Mailbox<LoopAnswer>
     package let compute: WorkerThread
@@ -92,7 +94,7 @@ public struct NodeLoop: ~Copyable {
         case lost(model: Digest)
         /// A model's layers on this node produced NaN or infinity.
         case notFinite(model: Digest)
-        case weightsChecked
+        case weightsChecked(isDamaged: Bool)
         case patrolled(damaged: Set<Digest>, spareByteCount: UInt64)
         case helpPrepared(link: UInt32, port: UInt16?)
         case exchanges(ExchangeReport)
@@ -152,12 +154,12 @@ public struct NodeLoop: ~Copyable {
             }
         }
         tasks = TaskEngine(settings, store: store, doorbell: events.doorbell)
+        auditor = Auditor(kernels: settings.kernels, doorbell: events.doorbell)
         (self.routerPort, self.board, self.ledger) = (routerPort, board, ledger)
-        self.pairing = pairing
+        (self.pairing, address) = (pairing, socket.address)
         (self.compute, self.disk, self.loader) = (compute, disk, loader)
         (memory, retirement) = (MemoryWatch(settings), RetirementWatch(settings))
         (self.answers, self.engine, self.leader, self.helper) = (answers, engine, leader, helper)
-        address = socket.address
         (self.store, directory, warn) = (store, settings.directory, settings.warn)
         storeWatch = settings.node.circle.hasInventory ? store.map(StoreWatch.init) : nil
         (fleet, patrol) = (settings.node.policySigner, store.map(StorePatrol.init))
@@ -174,8 +176,13 @@ public struct NodeLoop: ~Copyable {
         for news in watch?.first ?? [] { answers.post(.presence(news)) }
         if let store { self.node.setSpareDisk(byteCount: store.spareByteCount) }
         tellCalendar()
+        restoreSavedState()
+    }
+
+    private mutating func restoreSavedState() {
         restorePolicy()
         restoreBacklogs()
+        tendVerdicts(at: SystemClock.now())
     }
 
     /// Runs one batch of steps on the compute thread, and posts the results to the event loop.
@@ -235,7 +242,7 @@ public struct NodeLoop: ~Copyable {
         socket.send(&outbox)
         let deadline = min(
             node.nextDeadline, interfaces?.nextLook ?? .never, weightChecks.nextDeadline,
-            tasks?.nextDeadline ?? .never, memory.nextLook)
+            tasks?.nextDeadline ?? .never, memory.nextLook, verdictDeadline)
         let happened = try events.wait(until: min(limit, deadline, ledgerDeadline))
         if happened.contains(.signal) { isSignalled = true }
         tellCalendar()
@@ -250,6 +257,7 @@ public struct NodeLoop: ~Copyable {
         }
         lookAtInterfaces(hasNews: happened.contains(.interfaces), at: now)
         lookAtMemory(at: now)
+        tendVerdicts(at: now)
         if node.nextDeadline <= now { boxedNode.value.fire(at: now, into: &outbox) }
         perform()
         // Send acknowledgments last, so that newly arrived steps start first. If there are events,
@@ -383,6 +391,7 @@ public struct NodeLoop: ~Copyable {
         routerPort?.finish()
         watch?.finish()
         tasks?.finish()
+        auditor.finish()
         flushLedger()
         loader.finish()
         compute.finish()
@@ -402,6 +411,7 @@ enum DiskAnswer: Sendable {
     case piecesFound(Digest, [PieceStatus])
     case pieceStored(Digest, Int, isWhole: Bool)
     case vouchers(VoucherPage, for: NodeID)
+    indirect case proof(VerdictExchange.ProofRequest, byteCount: Int, [UInt8])
     indirect case inventory(Inventory, StoreNeeds?)
     case ownerModel(Digest, LayerRange, SignedManifest?)
     case caughtUp
@@ -465,8 +475,8 @@ extension NodeLoop {
         case .keepMembers(let list): keep(list)
         case .keepBacklogs(let bytes): keep(backlogs: bytes)
         case .policy(let effect): start(effect)
-        case .keepEvidence(let evidence): keep(evidence.encoded, against: evidence.record.id)
-        case .keepTaskEvidence(let evidence): keep(evidence.encoded, against: evidence.record.id)
+        case .keepConviction(let conviction, let evidence): keep(conviction, evidence: evidence)
+        case .readProof(let request): readProof(request)
         case .keepCertificate(let certificate):
             do { try directory?.keep(certificate) } catch {
                 warn("the renewed fleet certificate will be lost on restart: \(error)")
@@ -494,20 +504,6 @@ extension NodeLoop {
         warn(
             "\(model.name) is from the mesh: digest \(model.digest), published by the key "
                 + "\(signed.publisher.short); the name now refers to this model")
-    }
-
-    private func keep(_ evidence: [UInt8], against culprit: NodeID) {
-        var sentence =
-            "node \(node.names.label(of: culprit)) signed a wrong result and is "
-            + "banned for a week"
-        do throws(DataError) {
-            if let file = try directory?.keep(evidence: evidence, against: culprit) {
-                sentence += "; to verify, run bored audit \(file)"
-            }
-        } catch {
-            sentence += "; the evidence could not be saved: \(error)"
-        }
-        warn(sentence)
     }
 
     private mutating func start(_ work: StageWork) {
@@ -676,7 +672,10 @@ extension NodeLoop {
             // Wrong results may have reached the caches of this stage and of those after it.
             boxedNode.value.eraseCaches(at: now, into: &outbox)
         case .notFinite(let model): weightChecks.doubt(model, because: .notFinite)
-        case .weightsChecked: weightChecks.finish(at: now)
+        case .weightsChecked(let isDamaged):
+            weightChecks.finish(at: now)
+            // The results that wait for their clients would get the node convicted again.
+            if isDamaged { boxedNode.value.dropBacklogs(at: now, into: &outbox) }
         case .patrolled(let damaged, let spareByteCount):
             node.setSpareDisk(byteCount: spareByteCount)
             if !damaged.isEmpty { unload(damaged: damaged, at: now) }
@@ -724,6 +723,9 @@ extension NodeLoop {
             boxedNode.value.chunkListRead(token, digests: digests, at: now, into: &outbox)
         case .vouchers(let page, let peer):
             boxedNode.value.vouchersRead(page, for: peer, at: now, into: &outbox)
+        case .proof(let request, let byteCount, let bytes):
+            boxedNode.value.proofRead(
+                request, byteCount: byteCount, bytes: bytes, at: now, into: &outbox)
         case .manifestStored(let model, let pieces, let isKept):
             boxedNode.value.manifestStored(
                 model, pieces: pieces, isKept: isKept, at: now, into: &outbox)

@@ -2,6 +2,7 @@ import Database
 import Identity
 import Platform
 import Primitives
+import Trust
 import Wire
 
 /// Adds vouchers, usage and customer names to a fleet's books within one transaction, and counts
@@ -49,6 +50,7 @@ struct BooksMerger {
                     signedAt = page.seconds
                     payers.insert(page.gateway)
                 case .policy: break
+                case .conviction(let report): add(report)
                 }
                 isAdding = false
             }
@@ -101,6 +103,17 @@ struct BooksMerger {
             hasUnreportedWork = true
         }
         try books.keep(voucher, earlier: highest, in: months[0])
+    }
+
+    private mutating func add(_ report: ConvictionReport) {
+        guard report.isSigned(in: books.fleet) else { return counts.forged += 1 }
+        let day = CalendarDay(unixSeconds: report.conviction.seconds)
+        guard let gateway = report.conviction.accuser, books.terms.trusts(gateway, on: day) else {
+            return counts.ignored += 1
+        }
+        if counts.convictions.count < Limits.reputationCount {
+            counts.convictions.append(report.conviction)
+        }
     }
 
     private mutating func add(_ page: UsagePage) throws(DataError) {

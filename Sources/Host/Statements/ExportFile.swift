@@ -8,11 +8,11 @@ public import Wire
 /// administrator (Protocol.md, "Collection"). It is written and read as a stream.
 public enum ExportFile {
     /// The first byte of each record in an export of vouchers.
-    fileprivate enum Kind: UInt8 { case end, voucher, customer, usage, policy }
+    fileprivate enum Kind: UInt8 { case end, voucher, customer, usage, policy, conviction }
 
     fileprivate static let magic = Array("bored export".utf8)
-    /// Only the second version has usage and policies.
-    fileprivate static let versions: ClosedRange<UInt8> = 1...2
+    /// The second version adds usage and policies, and the third convictions.
+    fileprivate static let versions: ClosedRange<UInt8> = 1...3
 
     /// Writes an export of vouchers atomically, and returns how many it contains. Only an earlier
     /// export is ever replaced.
@@ -21,7 +21,7 @@ public enum ExportFile {
     @discardableResult
     public static func write(
         to path: String, fleet: Fleet, customers: [CustomerName], usage: [UsagePage] = [],
-        policies: [SignedPolicy] = [],
+        policies: [SignedPolicy] = [], convictions: [ConvictionReport] = [],
         nextPage: () throws(DataError) -> [Voucher]?
     ) throws -> Int {
         guard Files.permissions(path) == nil || isReplaceable(path) else {
@@ -32,9 +32,10 @@ public enum ExportFile {
             writer.write(kind.rawValue)
             writer.writeBlob(body)
         }
-        let version = usage.isEmpty && policies.isEmpty ? versions.lowerBound : versions.upperBound
+        let version: UInt8 = !convictions.isEmpty ? 3 : usage.isEmpty && policies.isEmpty ? 1 : 2
         writer.write(magic + [version] + fleet.key.bytes)
         for policy in policies { add(.policy, policy.encoded) }
+        for report in convictions { add(.conviction, report.encoded) }
         for customer in customers { add(.customer, customer.encoded) }
         for page in usage { add(.usage, page.encoded) }
         do {
@@ -83,6 +84,7 @@ struct ExportReader: ~Copyable {
         case customer(CustomerName)
         case usage(UsagePage)
         case policy(SignedPolicy)
+        case conviction(ConvictionReport)
     }
 
     private static let bufferByteCount = 1 << 20
@@ -129,6 +131,9 @@ struct ExportReader: ~Copyable {
             case .customer: return .customer(try CustomerName(decoding: body))
             case .usage: return .usage(try UsagePage(decoding: body))
             case .policy: return .policy(try SignedPolicy(decoding: body))
+            case .conviction:
+                return .conviction(
+                    try ConvictionReport(decoding: body, at: SystemClock.wallSeconds()))
             case .end:
                 try reader.finish()
                 return nil

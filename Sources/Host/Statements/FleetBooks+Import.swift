@@ -2,6 +2,7 @@ import Database
 import Identity
 public import Platform
 public import Primitives
+public import Trust
 public import Wire
 
 /// What became of the vouchers and customer names that were offered to a fleet's administrator.
@@ -21,6 +22,8 @@ public struct ImportCounts: Hashable, Sendable {
     public var usage = 0
     /// The number of months that were closed from their issued statements.
     public var months = 0
+    /// The convictions that gateways have reported, which the caller keeps.
+    public var convictions: [Conviction] = []
 
     public init() {}
 
@@ -32,6 +35,7 @@ public struct ImportCounts: Hashable, Sendable {
         sum.customers += other.customers
         sum.usage += other.usage
         sum.months += other.months
+        sum.convictions += other.convictions
     }
 }
 

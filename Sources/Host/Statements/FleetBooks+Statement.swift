@@ -35,6 +35,7 @@ extension FleetBooks {
                     to: folder, record: record, isFinal: isClosed || closes, signer: signer,
                     fleet: fleet, style: style),
                 month: month, terms: record.terms, isClosing: closes && !isClosed)
+            if !isClosed { pass.writer.holds = try holds(of: style.convicted) }
             for earlier in closed where earlier < month {
                 pass.issued[earlier] = try self.record(of: earlier)?.terms
             }

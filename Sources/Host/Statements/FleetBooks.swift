@@ -52,6 +52,11 @@ public struct FleetBooks {
         DELETE FROM collected;
         """,
         "CREATE TABLE unreported (tab BLOB PRIMARY KEY, reported INTEGER NOT NULL) WITHOUT ROWID;",
+        """
+        CREATE TABLE decisions (
+            member BLOB PRIMARY KEY, seconds INTEGER NOT NULL, forfeited INTEGER, settled INTEGER
+        ) WITHOUT ROWID;
+        """,
     ]
 
     /// Opens or creates the database of a fleet's vouchers, in the data directory with its key.

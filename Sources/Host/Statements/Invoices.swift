@@ -15,6 +15,8 @@ struct Invoices {
         /// The model, or the reason for an adjustment.
         var subject = ""
         var isCanceled = false
+        /// Whether the tokens are billed at a batch price.
+        var isBatch = false
         /// The month in which tokens were used, if it is an earlier one than the invoice's.
         var lateMonth: BillingMonth?
         /// Tokens, or thousandths of a unit.
@@ -28,6 +30,7 @@ struct Invoices {
         var item: Item
         var subject = ""
         var isCanceled = false
+        var isBatch = false
         var lateMonth: BillingMonth?
         var price: UInt64?
     }
@@ -46,6 +49,8 @@ struct Invoices {
     {
         let used = BillingMonth(containing: entry.total.key.day)
         let (key, tokens) = (entry.total.key, entry.tokens)
+        let batchPrice = key.isOfBatch ? price?.ofBatches : nil
+        let price = batchPrice ?? price
         for (item, count, price) in [
             (Item.input, tokens.inputCount, price?.input),
             (.cachedInput, tokens.cachedCount, price?.cachedInput),
@@ -53,7 +58,7 @@ struct Invoices {
         ] where count > 0 {
             let line = Key(
                 item: item, subject: key.model, isCanceled: key.isCanceled,
-                lateMonth: used < month ? used : nil, price: price)
+                isBatch: batchPrice != nil, lateMonth: used < month ? used : nil, price: price)
             quantities[key.customer, default: [:]][line, default: 0] += Int128(count)
         }
     }
@@ -66,7 +71,8 @@ struct Invoices {
         func rank(_ key: Key) -> (Int, CalendarDay, String, Int, Int, UInt64) {
             (
                 key.item == .units ? 1 : 0, key.lateMonth?.days.upperBound ?? .first, key.subject,
-                key.isCanceled ? 1 : 0, Item.allCases.firstIndex(of: key.item) ?? 0,
+                key.isBatch ? 2 : key.isCanceled ? 1 : 0,
+                Item.allCases.firstIndex(of: key.item) ?? 0,
                 key.price.map { $0 + 1 } ?? 0
             )
         }
@@ -83,7 +89,8 @@ struct Invoices {
             guard micros < UInt64.max else { throw .amountTooLarge }
             return Line(
                 item: key.item, subject: key.subject, isCanceled: key.isCanceled,
-                lateMonth: key.lateMonth, quantity: quantity, price: key.price, micros: micros)
+                isBatch: key.isBatch, lateMonth: key.lateMonth, quantity: quantity,
+                price: key.price, micros: micros)
         }
             + (adjustments[customer] ?? []).map {
                 Line(item: .adjustment, subject: $0.reason, micros: Int128($0.micros))

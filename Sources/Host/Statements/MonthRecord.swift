@@ -6,9 +6,9 @@ import Wire
 /// What a month's statement has decided, apart from the members' own statements. Together they let
 /// restored books learn what was issued (Protocol.md, "Collection").
 struct MonthRecord: Hashable {
-    /// Only the second version has adjustments for owners.
+    /// The second version adds adjustments for owners, and the third batch prices.
     private static let format = SignedFile(
-        magic: "bored month", versions: 1...2, name: "month's record")
+        magic: "bored month", versions: 1...3, name: "month's record")
 
     var month: BillingMonth
     var terms: PaymentTerms
@@ -35,11 +35,13 @@ struct MonthRecord: Hashable {
             writer.writeVarint(list.count)
             writer.write(list.joined())
         }
+        terms.details?.writeBatchPrices(to: &writer)
         return writer.bytes
     }
 
     func signed(by signer: any FleetSigner, of fleet: Fleet) -> [UInt8] {
-        let version: UInt8 = adjustments.contains { $0.owner != nil } ? 2 : 1
+        var version: UInt8 = adjustments.contains { $0.owner != nil } ? 2 : 1
+        if terms.details?.hasBatchPrices == true { version = 3 }
         return Self.format.signed(encoded, version: version, by: signer, of: fleet)
     }
 }
@@ -58,6 +60,7 @@ extension MonthRecord {
         owners = try reader.readList(OwnerPayout.init(from:))
         adjustments = try reader.readList(Adjustment.init(from:))
         usage = try reader.readList(UsageEntry.init(from:))
+        try terms.details?.readBatchPrices(from: &reader)
         try reader.finish()
     }
 

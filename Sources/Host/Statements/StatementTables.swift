@@ -72,7 +72,8 @@ struct StatementTables {
                 line.price.map { money(Int128($0)) } ?? "", money(line.micros),
             ]
             let marks = [
-                line.isCanceled ? "canceled streams" : nil, line.lateMonth.map { "from \($0)" },
+                line.isCanceled ? "canceled streams" : nil, line.isBatch ? "batches" : nil,
+                line.lateMonth.map { "from \($0)" },
             ]
             let note = isAdjustment ? line.subject : marks.compactMap(\.self).joined(separator: " ")
             add(

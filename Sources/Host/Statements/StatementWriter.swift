@@ -20,6 +20,8 @@ public struct StatementTotals: Hashable, Sendable {
     public var payable: Int128 = 0
     public var invoiced: Int128 = 0
     public var paidOut: Int128 = 0
+    /// What is not paid out until an administrator decides on convictions.
+    public var held: Int128 = 0
     public var customerCount = 0
     public var memberCount = 0
     var adjustsOwners = false
@@ -29,7 +31,7 @@ public struct StatementTotals: Hashable, Sendable {
     public var unmatchedPrices: [String] = []
 
     /// What a fleet's operator keeps of a month's invoices, including all rounding differences.
-    public var margin: Int128 { invoiced - paidOut }
+    public var margin: Int128 { invoiced - paidOut - held }
 
     /// Whether a statement neither bills nor pays anybody.
     public var isEmpty: Bool { customerCount == 0 && memberCount == 0 && !adjustsOwners }
@@ -40,6 +42,8 @@ public struct StatementStyle: Sendable {
     public var names: [NodeID: String]
     public var owners: Ownership
     public var hasDecimalComma = false
+    /// The Unix time of each convicted member's latest conviction.
+    public var convicted: [NodeID: UInt64] = [:]
 
     public init(names: [NodeID: String] = [:], owners: Ownership = Ownership()) {
         (self.names, self.owners) = (names, owners)
@@ -57,6 +61,7 @@ public struct StatementStyle: Sendable {
 struct StatementWriter {
     private(set) var totals: StatementTotals
     var audit = BillingAudit()
+    var holds: [NodeID: PayHold] = [:]
     private let folder: StatementFolder
     private let signer: any FleetSigner
     private let fleet: Fleet
@@ -189,6 +194,17 @@ struct StatementWriter {
             lines: exchange(&lines, with: []))
         statement.adjustments = adjustments.removeValue(forKey: member) ?? []
         guard statement.amount.micros < .max else { throw .amountTooLarge }
+        if let kept = holds[member]?.adjustments(to: statement), !kept.isEmpty {
+            // In the order in which the books will return them.
+            let order = { (one: Adjustment, other: Adjustment) in
+                Int64(bitPattern: one.id) < Int64(bitPattern: other.id)
+            }
+            statement.adjustments = (statement.adjustments + kept).sorted(by: order)
+            record.adjustments = (record.adjustments + kept).sorted(by: order)
+        }
+        for hold in statement.adjustments where hold.isHold(in: record.month) {
+            totals.held -= Int128(hold.micros)
+        }
         try folder.add(statement.signed(by: signer, of: fleet), for: member)
         tables.add(statement, name: style.names[member] ?? "")
         payouts.add(statement, style: style)

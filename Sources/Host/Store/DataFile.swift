@@ -71,6 +71,7 @@ public struct DataFile: Sendable {
         .init("known-nodes", "The nodes that you have been told can read your prompts"),
         .init("reputation", "Which nodes have returned wrong results"),
         .init("acquittals", "The bans that `bored audit` has lifted"),
+        .init("convictions", "The nodes that are convicted or accused, and when", .secret),
         .init("evidence/", "Signed wrong results, for `bored audit`"),
     ]
 

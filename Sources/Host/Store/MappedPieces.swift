@@ -86,8 +86,10 @@ extension ModelStore {
 
     /// Forces a model's pieces to be verified again when they are next read.
     package func doubtPieces(of manifest: ModelManifest) {
-        for entry in manifest.pieces { place(of: entry)?.files.forgetCheck(entry.root) }
+        for entry in manifest.pieces { doubt(entry) }
     }
+
+    package func doubt(_ entry: PieceEntry) { place(of: entry)?.files.forgetCheck(entry.root) }
 
     /// Verifies a model piece's bytes, and returns the index of the first chunk that does not match
     /// its stored hash, or nil. If no hashes are stored, saves the computed ones, provided that

@@ -71,6 +71,7 @@ struct CoreWiring: Sendable {
         visit(tasks)
         visit(accounting)
         visit(collection)
+        visit(verdicts)
         visit(reachability)
         visit(rendezvous)
         visit(verifier)

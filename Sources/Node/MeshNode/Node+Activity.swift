@@ -11,14 +11,8 @@ extension Node {
 
     /// Asks nodes for their states and stages, and stops watching all others.
     public mutating func watch(_ nodes: [NodeID], at now: Instant, into outbox: inout Outbox) {
-        precondition(nodes.count <= Limits.healthReachCount)
-        // Nodes that have gone are remembered, because some peer may still gossip their states.
-        let isFull = watched.count > Limits.goneNodeCount
-        watched.removeAll { !nodes.contains($0) && (isFull || !$1.isGone) }
+        watched.renew(nodes.map { ($0, sessions.path(to: $0)?.heardAt) }, at: now)
         for id in nodes {
-            var node = watched[id] ?? WatchedNode()
-            node.asked(heardAt: sessions.path(to: id)?.heardAt, at: now)
-            watched[id] = node
             gossip.askOwnState(of: id, into: &outgoing)
             outgoing.send([MessageKind.askActivity.rawValue], to: id)
             settle(at: now, into: &outbox)

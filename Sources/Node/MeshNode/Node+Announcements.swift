@@ -21,10 +21,7 @@ extension Node {
         state.presence = announcedPresence
         state.activeRequestCount = stageCount
         let changed = state != gossip.ownState
-        var atOldLoad = state
-        atOldLoad.activeRequestCount = gossip.ownState.activeRequestCount
-        atOldLoad.demands = gossip.ownState.demands
-        let isRoutine = hasLargeNeighborhood && atOldLoad == gossip.ownState
+        let isRoutine = hasLargeNeighborhood && state.differsOnlyInLoad(from: gossip.ownState)
         updateHoldings(state.holdings)
         backlogRunner.isDue = true
         if changed { gossip.setState(state, isRoutine: isRoutine, at: now, into: &outgoing) }

@@ -94,7 +94,7 @@ extension Node {
             switch event {
             case .report(let id, let update): emit(event: update.event(for: id))
             case .keepReputation(let reputation): emit(.keepReputation(reputation))
-            case .keepEvidence(let evidence): emit(.keepEvidence(evidence))
+            case .convict(let peer, let evidence): convict(peer, by: evidence?.encoded, at: now)
             case .sendSteps(let id):
                 verifier.sendUnsentSteps(of: id, on: &pipelines, at: now, into: &outgoing)
                 apply(

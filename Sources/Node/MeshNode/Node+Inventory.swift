@@ -95,8 +95,7 @@ extension Node {
     /// Asks the circle to delete a model: the running nodes now, and the others when they return.
     public mutating func askToDelete(_ model: Digest, at now: Instant, into outbox: inout Outbox) {
         let running = stocktakers.filter { !isSilent($0, at: now) }
-        let later = (inventories + stock.table.departed).filter { !running.contains($0.node) }
-            .compactMap { $0.deletion(of: model) }
+        let later = stock.deletions(of: model, in: inventories, except: running)
         for node in running {
             let deletions = [Deletion(of: model, on: node)] + later
             circle.send(.deleteModel(deletions), to: node, into: &outgoing)
@@ -131,22 +130,13 @@ extension Node {
 
     /// The store's contents, with what only the node knows: permissions, downloads and speeds.
     private var ownInventory: Inventory? {
-        guard var inventory = stock.own else { return nil }
-        inventory.name = circle.settings.name
-        (inventory.takenAt, inventory.seenAt) = (stock.unixSeconds, stock.unixSeconds)
-        inventory.isPausable = permits(.pause, by: id)
-        if let target = stock.wakeTarget {
-            inventory.wakeTarget = target
-            inventory.wakeMemoryMebibytes = UInt64(ownState.memoryMebibytes)
+        guard var inventory = stock.inventory(memoryMebibytes: ownState.memoryMebibytes) else {
+            return nil
         }
+        (inventory.name, inventory.isPausable) = (circle.settings.name, permits(.pause, by: id))
         inventory.copies = inventory.copies.map { stored in
-            var copy = stored
+            var copy = catalog.addingProgress(to: stored) { pieceCore.missingChunkCount(of: $0) }
             copy.isDeletable = permits(.deleteModel(isImported: copy.isImported), by: id)
-            guard let entry = catalog[copy.model] else { return copy }
-            if entry.loaded != nil { copy.layerMicroseconds = UInt64(entry.layerMicroseconds) }
-            (copy.fetchedByteCount, copy.wantedByteCount) = entry.downloadProgress {
-                pieceCore.missingChunkCount(of: $0.root)
-            }
             return copy
         }
         return inventory
@@ -166,33 +156,15 @@ extension Node {
     }
 
     mutating func sendInventories(to client: NodeID) {
-        // A node that has just crashed still counts as running, so the first reply lists all.
-        let isFirst = stock.isNewAsker(client)
-        let listed = inventories.filter {
-            isFirst || $0.node == id || !isRunning($0.node)
-                || stock.table.awaitsDeletion(on: $0.node)
-        }
-        send(listed + stock.table.departed, to: client)
+        let running = inventories.map(\.node).filter { isRunning($0) && $0 != id }
+        send(stock.reply(to: client, from: inventories, running: running), to: client)
     }
 
     mutating func receive(_ inventories: [Inventory], from peer: NodeID, at now: Instant) {
-        stock.answered(by: peer)
-        let before = stock.table.inventories
-        for var inventory in inventories {
-            let isFirstHand = inventory.node == peer
-            let speaksForItself = isRunning(inventory.node) && !isSilent(inventory.node, at: now)
-            guard
-                isFirstHand || !speaksForItself
-                    || !before.contains(where: { $0.node == inventory.node })
-            else { continue }
-            if isFirstHand { inventory.seenAt = stock.unixSeconds }
-            let due = stock.table.update(inventory, isFirstHand: isFirstHand)
-            for deletion in due { circle.send(.deleteModel([deletion]), to: peer, into: &outgoing) }
-        }
-        let (old, new) = (before.first { $0.node == peer }, inventories.first)
-        if old?.copies != new?.copies || old?.name != new?.name
-            || old?.wakeTarget != new?.wakeTarget
-        {
+        let speakers = inventories.map(\.node).filter { isRunning($0) && !isSilent($0, at: now) }
+        let (due, hasChanged) = stock.take(inventories, from: peer, speakers: speakers)
+        for deletion in due { circle.send(.deleteModel([deletion]), to: peer, into: &outgoing) }
+        if hasChanged {
             host(at: now) { $0.updateStoredLayers(given: $1) }
             saveInventories()
         }
@@ -229,22 +201,14 @@ extension Node {
 
     /// Notes which nodes of the circle are running, and forgets those that will not return.
     mutating func reviewInventories(at now: Instant) {
-        var (table, gone) = (stock.table, [NodeID]())
-        let before = table.departed
-        if memberList != nil {
-            gone = table.noteDepartures(own: stock.own?.copies ?? []) { hasDeparted($0) }
-        }
-        if stock.own != nil {
-            gone += table.review(
-                atUnixSeconds: stock.unixSeconds, isRunning: { isRunning($0) },
-                isRevoked: { hasDeparted($0) })
-        }
-        stock.table = table
+        var reviewed = stock
+        let (gone, hasChanged) = reviewed.review(
+            notesDepartures: memberList != nil, isRunning: { isRunning($0) },
+            hasDeparted: { hasDeparted($0) })
+        stock = reviewed
         guard stock.own != nil else { return }
         for node in gone { circle.forgetMember(node) }
-        if !gone.isEmpty || table.departed.map(\.copies) != before.map(\.copies)
-            || !circle.members.isEmpty && stock.takeSaveTurn(at: now)
-        {
+        if hasChanged || !circle.members.isEmpty && stock.takeSaveTurn(at: now) {
             saveInventories()
         }
     }

@@ -13,6 +13,7 @@ internal import Reachability
 internal import Rendezvous
 internal import Sessions
 internal import Tasks
+internal import Trust
 public import Wire
 
 /// Handles a node's peers: bootstrapping, and the events of sessions, gossip and the DHT.
@@ -167,6 +168,10 @@ extension Node {
             for record in records where !record.isTransient {
                 gossip.join(through: record, at: now, into: &outgoing)
             }
+        case .foundAds(gatewaySearch, let ads):
+            gatewaySearch = nil
+            for ad in ads { directory.learn(ad.record) }
+            verdicts.searchEnded(finding: ads.map(\.record.id).filter { $0 != id }, at: now)
         case .foundAds(let lookup, let ads):
             directory.learn(ads.filter { settings.isCompletePeer($0.record) }, at: now)
             catalog.searches.lookupEnded(lookup, hasFoundHolders: !ads.isEmpty)

@@ -24,9 +24,7 @@ extension Node {
     /// rules during a rollout.
     public var policyModels: [Digest] {
         if let curatedCatalog { return curatedCatalog.models.map(\.manifest.digest) }
-        guard let rollout = try? Rollout(decoding: policy?.rules ?? []) else { return [] }
-        return (rollout.current.models + (rollout.percent < 100 ? rollout.previous.models : []))
-            .map(\.digest)
+        return (try? Rollout(decoding: policy?.rules ?? []))?.servedModels ?? []
     }
 
     var authority: Authority {
@@ -75,12 +73,7 @@ extension Node {
         (status.name, status.presence) = (settings.circle.name, presence)
         status.clonedNodes = findings.clonedPeers
         status.revocationSequence = revocations.sequence
-        let work = accounting.journal.counters
-        (status.milliunits, status.tokenCount) = (work.milliunits, work.tokens)
-        let counters = pipelines.counters
-        status.requestCount = counters.stagesOpened
-        status.failureCount =
-            counters.stagesRefused + counters.stepsRefused + counters.stagesExpired
+        status.add(work: accounting.journal.counters, stages: pipelines.counters)
         return status
     }
 

@@ -3,6 +3,7 @@ internal import Gossip
 internal import Groups
 public import Identity
 internal import Pieces
+internal import Pipelines
 public import Primitives
 internal import Sessions
 public import Tasks
@@ -35,9 +36,9 @@ extension Node {
             return true
         }
         let needed = 0..<manifest.layerCount + 1
-        let missing = needed.filter { catalog[model]?.pieces[$0] != .complete }
-        guard !missing.isEmpty, catalog.hasRoom(for: missing.map { manifest.pieces[$0] }),
-            manifest.pieces[needed].reduce(0, { $0 + $1.byteCount }) < settings.memoryByteCount
+        guard
+            catalog.canComplete(
+                needed, of: manifest, model: model, memory: settings.memoryByteCount)
         else { return false }
         prepareDownload(of: model, for: client, at: now)
         groups.downloads.wantNow(GroupWeights(model: model, pieces: needed), at: now)
@@ -85,6 +86,11 @@ extension Node {
 
     /// How many unfinished tasks keep a job's workers busy.
     public func demand(of job: JobID) -> Int { tasks.demand(of: job) }
+
+    /// Starts a job's closing checks, which give each of its workers several in all.
+    public mutating func conclude(_ job: JobID, at now: Instant) { tasks.conclude(job, at: now) }
+
+    public func isConcluding(_ job: JobID) -> Bool { tasks.isConcluding(job) }
 
     /// Cancels a job's unfinished tasks and forgets it.
     public mutating func closeJob(_ job: JobID, at now: Instant, into outbox: inout Outbox) {
@@ -168,7 +174,7 @@ extension Node {
         let isChecked = permissions.refusal(of: .skipChecks, by: relation) != nil
         if verifier.policy.isBanned(id) { tasks.expel(id, at: now) }
         tasks.receive(
-            bytes, from: peer, check: { isChecked ? verifier.drawTaskCheck(of: id) : .none },
+            bytes, from: peer, check: { isChecked ? verifier.policy.drawTaskCheck(of: id) : .none },
             at: now)
     }
 
@@ -212,11 +218,9 @@ extension Node {
             case .confirmed(let peers): note(.right, of: peers)
             case .timedOut(let peer): note(.late, of: [peer])
             case .misbehaved(let peer): note(.doubted, of: [peer])
-            case .refuted(let evidence):
-                verifier.record(.lied, of: [evidence.record.id])
-                emit(.keepReputation(verifier.policy.reputation))
-                emit(.keepTaskEvidence(evidence))
-                tasks.expel(evidence.record.id, at: now)
+            case .refuted(let evidence): convict(by: evidence, as: .proven, at: now)
+            case .disputed(let evidence): convict(by: evidence, as: .accused, at: now)
+            case .doubted(let model): pipelines.server.dispute(model)
             }
         }
         return true

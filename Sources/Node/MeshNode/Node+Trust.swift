@@ -17,6 +17,10 @@ extension Node {
         verifier.setCalendar(seconds: seconds)
         stock.unixSeconds = seconds
         accounting.journal.today = CalendarDay(unixSeconds: seconds)
+        // The policy may have changed, and so may the days on which it lists this member.
+        verdicts.setGateway(
+            isTransient && !settings.isObserver && accounting.journal.isPaying && !isAlone,
+            isServer: settings.trust.isServer, at: now)
         sessions.setCalendar(seconds: seconds, at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }

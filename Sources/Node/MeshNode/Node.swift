@@ -13,7 +13,7 @@ internal import Reachability
 internal import Rendezvous
 internal import Sessions
 internal import Tasks
-internal import Trust
+public import Trust
 public import Wire
 
 /// A complete sans-I/O node: everything except sockets, the clock, the disk and inference. It is
@@ -71,6 +71,9 @@ public struct Node: ~Copyable, Core {
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
     var router: RequestRouter
     var verifier: Verifier
+    /// The exchange of convictions among a fleet's gateways and administrators.
+    public internal(set) var verdicts = VerdictExchange()
+    var gatewaySearch: LookupID?
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false

@@ -27,9 +27,11 @@ public enum NodeEffect: Sendable {
     case removePiece(PieceEntry)
     /// Persist the peers' reputation for later runs.
     case keepReputation(Reputation)
-    /// Persist proof that a node signed a wrong result.
-    case keepEvidence(Evidence)
-    case keepTaskEvidence(TaskEvidence)
+    /// Persist the convictions, of which this one has changed, and any evidence for it. If the node
+    /// is only accused, recompute the evidence, then call `Node.add` with the verdict.
+    case keepConviction(Conviction, evidence: [UInt8]?)
+    /// Read a part of the evidence against a node, then call `Node.proofRead`.
+    case readProof(VerdictExchange.ProofRequest)
     /// Persist the tasks that the node keeps for batches, for `Node.restoreBacklogs`. They hold
     /// prompts. No bytes mean that there are none.
     case keepBacklogs([UInt8])

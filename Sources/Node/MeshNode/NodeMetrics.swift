@@ -98,7 +98,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         case .pipelines, .blocks: pipelines += count
         case .reachability: reachability += count
         case .circle, .groups: circle += count
-        case .accounting, .collection: accounting += count
+        case .accounting, .collection, .verdicts: accounting += count
         case .policies: policies += count
         case .tasks: tasks += count
         }

@@ -2,6 +2,7 @@ internal import Identity
 internal import MeshNode
 internal import Pipelines
 internal import Primitives
+internal import Trust
 
 /// The results of a simulation with dishonest nodes: how many wrong responses got through, and how
 /// much extra work the checks took.
@@ -46,8 +47,8 @@ extension World {
         var (report, rowCount) = (LiarReport(), 0)
         world.watch = { [unowned world] effect, index in
             switch effect {
-            case .keepEvidence(let evidence):
-                let isLiar = liars.contains { $0.keys.id == evidence.record.id }
+            case .keepConviction(let conviction, .some) where conviction.status == .proven:
+                let isLiar = liars.contains { $0.keys.id == conviction.node }
                 if isLiar { report.convictionCount += 1 } else { report.falseConvictionCount += 1 }
             case .event(.stepDone(let step)):
                 guard let prompt = world.nodes[index].prompts[step.request] else { return }

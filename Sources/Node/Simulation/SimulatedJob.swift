@@ -100,8 +100,8 @@ private struct SimulatedJob {
         var feed = TaskFeed<TaskBundle, TaskResult>(pool, retry: .never) { $1 }
         var convicted: Set<NodeID> = []
         world.watch = { effect, _ in
-            if case .keepTaskEvidence(let evidence) = effect {
-                convicted.insert(evidence.record.id)
+            if case .keepConviction(let conviction, _) = effect, conviction.status == .proven {
+                convicted.insert(conviction.node)
             }
         }
         let (start, total) = (world.now, scenario.workerCount * scenario.tasksPerWorker)

@@ -101,6 +101,8 @@ public struct GenerationProgress: Hashable, Sendable {
     public var isLast: Bool
     /// Whether the response has ended too. That is not on the wire.
     public var isFinished = false
+    /// Whether the order would end like this however often it were given. Nor is that.
+    public var isUnsuitable = false
 
     public init(position: Int, isLast: Bool) { (self.position, self.isLast) = (position, isLast) }
 }

@@ -528,6 +528,16 @@ public struct StageReceipt: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// Reads a receipt that has been kept. Nil unless it was signed with this key.
+    public init?(decoding bytes: [UInt8], signedBy key: PublicKey, suite: CryptoSuite) {
+        var reader = ByteReader(bytes.dropFirst())
+        guard bytes.first == MessageKind.stageReceipt.rawValue,
+            isSigned(bytes, by: key, suite: suite), let receipt = try? StageReceipt(from: &reader)
+        else { return nil }
+        self = receipt
+        encoded = bytes
+    }
+
     init(from reader: inout ByteReader) throws(WireError) {
         let request = try RequestID(from: &reader)
         let model = try reader.read32(Digest.self)

@@ -87,6 +87,14 @@ public struct StageServer: ~Copyable {
         return disputedModels
     }
 
+    /// Notes that a client has disputed a result of a model.
+    public mutating func dispute(_ model: Digest) {
+        guard !disputedModels.contains(model), disputedModels.count < Limits.modelsPerNode else {
+            return
+        }
+        disputedModels.append(model)
+    }
+
     mutating func emit(_ event: PipelineEvent) { events.append(event) }
 
     /// Handles the driver's result of work that a stage asked for, such as computing a step or
@@ -679,9 +687,7 @@ public struct StageServer: ~Copyable {
     ) {
         guard let request = request(of: message, from: peer) else { return }
         let offer = request.offer
-        if !disputedModels.contains(offer.model), disputedModels.count < Limits.modelsPerNode {
-            disputedModels.append(offer.model)
-        }
+        dispute(offer.model)
         if offer.source == nil, request.taggedCount == 0, request.order == nil {
             let testimony = Attestation(
                 request: offer.request, model: offer.model, layers: offer.layers,

@@ -53,8 +53,11 @@ public enum StageResult: Sendable {
     case blocksMissing(RequestID, MissingBlocks)
 
     /// The result of an order that the driver does not start.
-    public static func declining(_ order: GenerationOrder) -> StageResult {
-        let nothing = GenerationProgress(position: order.position, isLast: true)
+    public static func declining(_ order: GenerationOrder, isUnsuitable: Bool = false)
+        -> StageResult
+    {
+        var nothing = GenerationProgress(position: order.position, isLast: true)
+        nothing.isUnsuitable = isUnsuitable
         return .generated(order.request, seat: order.seat, nothing)
     }
 

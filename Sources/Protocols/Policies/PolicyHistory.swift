@@ -46,6 +46,7 @@ extension SignedPolicy {
         var writer = ByteWriter()
         writer.write(rollout.encoded)
         terms?.details?.write(to: &writer)
+        terms?.details?.writeBatchPrices(to: &writer)
         var payment = terms
         payment?.details = nil
         self.init(sequence: sequence, payment: payment, rules: writer.bytes, fleet: fleet)
@@ -66,6 +67,7 @@ extension SignedPolicy {
         var (terms, reader) = (payment, ByteReader(rules.dropFirst()))
         for _ in 0..<2 where (try? reader.readBlob(limit: rules.count)) == nil { return terms }
         terms?.details = try? PaymentDetails(from: &reader)
+        try? terms?.details?.readBatchPrices(from: &reader)
         return terms
     }
 }

@@ -1,8 +1,10 @@
 internal import Primitives
 
 /// Whether a worker's result for a task has to be confirmed by a second worker.
-public enum TaskCheck: Sendable {
+public enum TaskCheck: Hashable, Sendable {
     case none
+    /// Not now. The results with the lowest ranks, which are random, get a job's closing checks.
+    case later(rank: UInt64)
     /// A task's result is confirmed if an independent worker is available.
     case ifPossible
     case required
@@ -13,11 +15,17 @@ struct Ballot: Sendable {
     struct Vote: Sendable {
         let worker: WorkerProfile
         let receipt: TaskReceipt
+
+        fileprivate func evidence(for task: TaskBundle) -> TaskEvidence {
+            TaskEvidence(record: worker.record, receipt: receipt, task: task)
+        }
     }
 
     private(set) var votes: [Vote] = []
     /// The strictest check that any of a task's results has called for.
     private(set) var check = TaskCheck.none
+    /// The rank of a result whose check was put off.
+    private(set) var rank: UInt64?
     /// Whether a trusted worker is available to settle a dispute about a task, so that no majority
     /// of others does. Workers that share a fault would outvote an honest one.
     var hasReferee = false
@@ -25,6 +33,7 @@ struct Ballot: Sendable {
     mutating func add(_ vote: Vote, check: TaskCheck) {
         votes.removeAll { $0.worker.id == vote.worker.id }
         votes.append(vote)
+        if case .later(let rank) = check { return self.rank = rank }
         if self.check != .required, check != .none { self.check = check }
     }
 
@@ -71,10 +80,14 @@ struct Ballot: Sendable {
         let wrong = untrusted.filter { $0.receipt.result != truth }
         for vote in wrong {
             out.counters.wrongResults += 1
-            let evidence = TaskEvidence(
-                record: vote.worker.record, receipt: vote.receipt, task: task)
-            out.emit(.refuted(evidence))
+            out.emit(.refuted(vote.evidence(for: task)))
         }
         return wrong.map(\.worker.id)
+    }
+
+    /// Reports a disagreement that no further worker will settle.
+    func reportDeadlock(over task: TaskBundle, _ out: inout TaskOutput) {
+        guard isDisputed, confirmed == nil else { return }
+        for vote in votes { out.emit(.disputed(vote.evidence(for: task))) }
     }
 }

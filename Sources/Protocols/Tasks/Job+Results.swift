@@ -74,6 +74,12 @@ extension Job {
     /// Removes a dishonest worker from a job, together with its results that are still open.
     mutating func expel(_ worker: NodeID, at now: Instant, _ out: inout TaskOutput) {
         workers.ban(worker)
+        samples.forget(worker)
+        for (number, task) in zip(tasks.keys, tasks.values)
+        where number < 0 && task.ballot.votes.first?.worker.id == worker {
+            tasks.update(number) { $0.ballot = Ballot() }
+            finish(number, .failure(.noAgreement), at: now, &out)
+        }
         let voted = zip(tasks.keys, tasks.values).filter { _, task in
             task.ballot.votes.contains { $0.worker.id == worker }
         }.map(\.0)
@@ -92,10 +98,16 @@ extension Job {
             task.ballot.waiveCheck()
         }
         let (winner, runs) = (task.ballot.winner, task.tickets.compactMap { attempts[$0] })
-        if winner == nil, task.ballot.votes.count >= TaskSettings.voteCount {
+        // Nobody waits for a closing check's result, nor for a worker that could do it.
+        let isIdleCheck =
+            number < 0 && task.ballot.confirmed == nil && (isHopeless || !canCheck(task))
+        if isIdleCheck || winner == nil && task.ballot.votes.count >= TaskSettings.voteCount {
             return finish(number, .failure(.noAgreement), at: now, &out)
         }
         let hasResult = winner != nil && runs.contains { $0.result == winner }
+        if number < 0, winner != nil, !hasResult {
+            return finish(number, .failure(.noSecondWorker), at: now, &out)
+        }
         let needsWorker = !hasResult && runs.allSatisfy { $0.result != nil }
         if needsWorker, isHopeless {
             return finish(number, .failure(.gaveUp(task.reason)), at: now, &out)

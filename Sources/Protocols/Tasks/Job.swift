@@ -8,6 +8,8 @@ public struct TaskReport: Sendable {
     public let result: Result<TaskResult, TaskFailure>
     /// The node from which a task's result came.
     public let worker: NodeID?
+    /// Whether that node is trusted, or another has computed the same result.
+    public let isConfirmed: Bool
 }
 
 /// A client's tasks for one program, and its attempts to get them run. `Job+Scheduling.swift` hands
@@ -65,6 +67,10 @@ struct Job: Sendable {
     /// A moving average of the time from offering one of a job's tasks to its receipt.
     var typicalTime: Interval?
     var reports: [TaskReport] = []
+    var samples = ClosingChecks()
+    /// The closing checks that wait for room. Those under way are tasks with negative numbers.
+    var closingChecks: [ClosingChecks.Sample] = []
+    var closingNumber = 0
     var nextDeadline: Instant
 
     /// How many unfinished tasks keep a job's workers busy: for each core, one that runs, one that
@@ -88,6 +94,18 @@ struct Job: Sendable {
         tasks[number] = OpenTask(bundle: bundle, isQueued: true)
         queue.append(number)
         assign(at: now, &out)
+    }
+
+    var isConcluding: Bool { !closingChecks.isEmpty || tasks.keys.first ?? 0 < 0 }
+
+    /// Turns closing checks into tasks, as far as the workers can use them.
+    mutating func startClosingChecks(at now: Instant, _ out: inout TaskOutput) {
+        while tasks.count + reports.count < demand, let sample = closingChecks.popLast() {
+            guard workers[sample.vote.worker.id]?.restsUntil != .never else { continue }
+            closingNumber -= 1
+            tasks[closingNumber] = OpenTask(bundle: sample.task, ballot: sample.ballot)
+            review(closingNumber, at: now, &out)
+        }
     }
 
     mutating func ask(_ profile: WorkerProfile, at now: Instant, _ out: inout TaskOutput) {
@@ -124,10 +142,20 @@ struct Job: Sendable {
         guard let task = tasks.remove(number) else { return }
         for ticket in task.tickets { close(ticket, at: now, &out) }
         if task.isQueued { queue.removeAll { $0 == number } }
-        reports.append(TaskReport(number: number, result: result, worker: worker))
+        if number < 0 {
+            task.ballot.reportDeadlock(over: task.bundle, &out)
+        } else {
+            let isConfirmed = task.ballot.confirmed != nil
+            reports.append(
+                TaskReport(number: number, result: result, worker: worker, isConfirmed: isConfirmed)
+            )
+        }
         guard case .success(let taken) = result else { return }
+        if number >= 0 { samples.note(task.bundle, task.ballot) }
         let work = min(taken.work, task.bundle.workLimit)
-        for vote in task.ballot.votes where vote.receipt.result == task.ballot.winner {
+        // The first vote of a closing check has been paid for.
+        for vote in task.ballot.votes.dropFirst(number < 0 ? 1 : 0)
+        where vote.receipt.result == task.ballot.winner {
             out.emit(.earned(work, worker: vote.worker.id, customer: customer))
         }
     }
@@ -145,6 +173,7 @@ struct Job: Sendable {
         let interval = isTail ? TaskSettings.tail.renewalInterval : TaskSettings.renewalInterval
         for ticket in attempts.keys { renew(ticket, every: interval, at: now, &out) }
         serveLateWorkers(at: now, &out)
+        startClosingChecks(at: now, &out)
         for number in queue { checkStranded(number, at: now, &out) }
         rebalance(at: now, &out)
         duplicateStragglers(at: now, &out)

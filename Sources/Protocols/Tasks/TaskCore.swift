@@ -1,5 +1,6 @@
 public import Identity
 public import Primitives
+internal import Wire
 
 /// Identifies one of a client's jobs.
 public struct JobID: Hashable, Comparable, Sendable {
@@ -79,6 +80,9 @@ public struct TaskCore: Sendable {
                 $0.receive(status, from: peer.profile, suite: suite, check: check, at: now, &output)
             }
         }
+        if bytes.first == MessageKind.dispute.rawValue, bytes.count == 33 {
+            return output.emit(.doubted(Digest(Bytes32(Array(bytes[1...])))))
+        }
         guard let message = try? TaskMessage(decoding: bytes) else {
             output.counters.malformed += 1
             return
@@ -122,10 +126,7 @@ public struct TaskCore: Sendable {
             withJob(of: ticket, on: id, at: now) {
                 $0.takeResult(part, of: digest, offset: offset, ticket: ticket, at: now, &$1)
             }
-        case .sharesBlobs:
-            for job in jobs.keys {
-                jobs.update(job) { $0.workers.noteSharing(of: id, in: peer.zone) }
-            }
+        case .sharesBlobs: noteSharing(of: id, in: peer.zone)
         case .blobSource(let ticket, let digest, let window, let referral):
             worker.direct(token(ticket), digest, window: window, to: referral, &output)
         case .shareBlob(let ticket, let digest, let other):
@@ -138,6 +139,10 @@ public struct TaskCore: Sendable {
                 job.takeProgress(partCount, of: digest, on: id, at: now)
             }
         }
+    }
+
+    private mutating func noteSharing(of worker: NodeID, in zone: PeerZone) {
+        for job in jobs.keys { jobs.update(job) { $0.workers.noteSharing(of: worker, in: zone) } }
     }
 
     /// Passes a blob between this node's own job and worker, without copying or hashing it.
@@ -317,6 +322,24 @@ public struct TaskCore: Sendable {
         jobs.update(id) { swap(&readers, &$0.workers.newReaders) }
         backlogJobs.table.update(id) { swap(&readers, &$0.newReaders) }
         return readers
+    }
+
+    /// Starts a job's closing checks of its results so far.
+    public mutating func conclude(_ id: JobID, at now: Instant) {
+        backlogJobs.table.update(id) { $0.beginClosingChecks(at: now) }
+        jobs.update(id) { job in
+            job.closingChecks += job.samples.take()
+            job.nextDeadline = now
+        }
+    }
+
+    public func isConcluding(_ id: JobID) -> Bool {
+        jobs[id]?.isConcluding ?? (backlogJobs.table[id]?.closingTickets.isEmpty == false)
+    }
+
+    /// Tells a worker that a result of its was wrong, so that it checks the model's weights.
+    public mutating func dispute(_ model: Digest, with worker: NodeID) {
+        output.send(backlogMessage: [MessageKind.dispute.rawValue] + model.bytes, to: worker)
     }
 
     /// Removes a banned worker from all jobs, together with its results that are still open.

@@ -63,6 +63,11 @@ public enum TaskEvent: Sendable {
     case confirmed([NodeID])
     /// A worker signed a result that other workers have refuted.
     case refuted(TaskEvidence)
+    /// A worker signed a result that differs from another's, and no third worker can say which is
+    /// right.
+    case disputed(TaskEvidence)
+    /// A client says that this node has computed a wrong result with a model.
+    case doubted(Digest)
     /// A worker sent an invalid signature, or a result that does not match its receipt.
     case misbehaved(NodeID)
     /// A worker stopped answering while it held tasks.

@@ -48,6 +48,8 @@ public struct TaskFeed<Work, Output> {
     private var waiting: ArraySlice<(work: Work, task: TaskBundle)> = []
     private var running: [Int: Work] = [:]
     private var submittedCount = 0
+    /// The authorship of the task that `next` has last returned.
+    public private(set) var authorship = Authorship()
 
     /// Starts feeding a pool that has no other tasks. The caller closes the pool.
     ///
@@ -78,6 +80,7 @@ public struct TaskFeed<Work, Output> {
             let work = running.removeValue(forKey: task.number)
         else { return nil }
         submit()
+        authorship = task.authorship
         let problem: TaskProblem
         switch task.result {
         case .success(let result):

@@ -15,6 +15,19 @@ public protocol TaskPool {
 
     /// Cancels a job's unfinished tasks and frees its resources. Called once.
     func close()
+
+    /// Starts the closing checks of the results so far, and returns whether they have ended. The
+    /// caller has no unfinished tasks, and repeats the call until they have.
+    func conclude(within time: Interval) -> Bool
+
+    /// Whether a node has been convicted since it computed a result unchecked.
+    func recalls(_ result: Authorship) -> Bool
+}
+
+/// A pool that checks nothing.
+extension TaskPool {
+    public func conclude(within time: Interval) -> Bool { true }
+    public func recalls(_ result: Authorship) -> Bool { false }
 }
 
 /// A submitted task's result, or the reason why there is none.
@@ -26,6 +39,7 @@ public struct FinishedTask: Sendable {
     public var result: Result<TaskResult, TaskFailure>
     /// The name or short ID of the node that computed a task's result.
     public var worker: String
+    public var authorship = Authorship()
 
     public init(number: Int, result: Result<TaskResult, TaskFailure>, worker: String) {
         self.number = number

@@ -11,12 +11,12 @@ public struct TaskReceipt: Hashable, Sendable {
         signature = keys.sign(Self.statement(task, result))
     }
 
-    init(from reader: inout ByteReader) throws(WireError) {
+    public init(from reader: inout ByteReader) throws(WireError) {
         result = try BlobReference(from: &reader, limit: TaskResult.byteCountMaximum)
         signature = Signature(try reader.readBytes(64))
     }
 
-    func write(into writer: inout ByteWriter) {
+    public func write(into writer: inout ByteWriter) {
         result.write(into: &writer)
         writer.write(signature.bytes)
     }

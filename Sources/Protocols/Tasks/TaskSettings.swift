@@ -34,6 +34,12 @@ enum TaskSettings {
     static let giveUpCount = 3
     /// The number of results without agreement after which a task fails.
     static let voteCount = 5
+    /// The number of checks that each worker of a job gets, if it has as many results.
+    static let leastCheckCount = 3
+    /// How long a job of generation tasks waits for its closing checks.
+    static let closingTime = Interval.minutes(30)
+    /// How long such a job leaves a worker alone that it has expelled, whatever its ban.
+    static let expulsionTime = Interval.minutes(10)
 
     /// The size from which workers get an input from each other. For less, the handshake and the
     /// extra round trips cost more than they save.

@@ -77,7 +77,9 @@ extension MessageKind {
         case .offerTask, .modelRecords: 30 + byteCount / 500
         case .askTask: 5
         case .fillBacklog: 30 + byteCount / 200
-        case .askActivity, .activity: 100
+        case .askActivity, .activity, .dispute: 100
+        // Only clients take these.
+        case .askVerdicts, .verdicts, .askProof, .proofPart: 30
         // Only a household reads it, and a revocation must not be dropped.
         case .memberList: nil
         case .shareBlob: 30

@@ -1,7 +1,7 @@
 public import Primitives
 
-/// A client's local record of how reliable and how correct each peer has been. It is never shared,
-/// and reports from other nodes do not affect it.
+/// A client's record of how reliable and how correct each peer has been. Only a fleet's gateways
+/// share a part of it: their counts of passed checks.
 ///
 /// It persists across runs, so its times are Unix timestamps in seconds.
 public struct Reputation: Sendable {
@@ -13,8 +13,6 @@ public struct Reputation: Sendable {
         case late
         /// The peer was part of a chain that produced a wrong result.
         case doubted
-        /// A wrong result was traced to this peer, which gets it banned.
-        case lied
     }
 
     /// One peer's reputation: its streak of correct results, its fault count and any ban.
@@ -24,10 +22,12 @@ public struct Reputation: Sendable {
         var faultCount = 0
         var bannedUntil: UInt64 = 0
         var notedAt: UInt64 = 0
+        /// Until when the peer has to pass this process's own checks. It is not saved.
+        var doubtedUntil: UInt64 = 0
     }
 
     private static let version: UInt8 = 1
-    private static let countMaximum = 1_000
+    static let countMaximum = 1_000
     private var standings = OrderedTable<NodeID, Standing>()
 
     public init() {}
@@ -49,13 +49,41 @@ public struct Reputation: Sendable {
             standing.streak = min(standing.streak + 1, Self.countMaximum)
             standing.faultCount /= 2
         case .late: standing.faultCount += 1
-        case .doubted: (standing.streak, standing.faultCount) = (0, standing.faultCount + 4)
-        case .lied:
-            (standing.streak, standing.bannedUntil) = (0, seconds + TrustSettings.banSeconds)
+        case .doubted:
+            (standing.streak, standing.faultCount) = (0, standing.faultCount + 4)
+            standing.doubtedUntil = seconds + TrustSettings.banSeconds
         }
         standing.faultCount = min(standing.faultCount, Self.countMaximum)
         standing.notedAt = seconds
         keep(standing, of: peer)
+    }
+
+    /// Bans a peer to which a wrong result was traced. It counts as new afterward.
+    public mutating func ban(
+        _ peer: NodeID, for duration: UInt64 = TrustSettings.banSeconds, at seconds: UInt64
+    ) {
+        var standing = standing(of: peer, at: seconds)
+        (standing.streak, standing.notedAt) = (0, seconds)
+        standing.bannedUntil = max(standing.bannedUntil, seconds + duration)
+        keep(standing, of: peer)
+    }
+
+    /// The counts of passed checks that have changed since a time, for another gateway.
+    func passedChecks(since start: UInt64, at seconds: UInt64) -> [PassedChecks] {
+        zip(standings.keys, standings.values).filter { $1.streak > 0 && $1.notedAt >= start }.map {
+            PassedChecks(node: $0, count: $1.streak, age: seconds - min(seconds, $1.notedAt))
+        }
+    }
+
+    /// Adopts another gateway's count if it is higher. Each then adds its own checks to those of
+    /// the other.
+    public mutating func pool(_ passed: PassedChecks, at seconds: UInt64) {
+        var standing = standing(of: passed.node, at: seconds)
+        let count = passed.count >> (passed.age / TrustSettings.streakHalfLifeSeconds)
+        guard count > standing.streak, standing.doubtedUntil <= seconds else { return }
+        standing.streak = count
+        standing.notedAt = seconds - min(seconds, passed.age % TrustSettings.streakHalfLifeSeconds)
+        keep(standing, of: passed.node)
     }
 
     private mutating func keep(_ standing: Standing, of peer: NodeID) {
@@ -94,7 +122,10 @@ public struct Reputation: Sendable {
         for (peer, theirs) in zip(other.standings.keys, other.standings.values) {
             let ours = standings[peer] ?? theirs
             var later = theirs.notedAt > ours.notedAt ? theirs : ours
+            // Of two records from one second, the one with a new ban counts.
+            if theirs.bannedUntil > ours.bannedUntil { later.streak = theirs.streak }
             later.bannedUntil = max(ours.bannedUntil, theirs.bannedUntil)
+            later.doubtedUntil = ours.doubtedUntil
             keep(later, of: peer)
         }
     }

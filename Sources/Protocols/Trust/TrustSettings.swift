@@ -19,6 +19,10 @@ public struct TrustSettings: Sendable {
     public var check = Check.strangers
     /// The minimum share of requests that are spot-checked on a second chain, in parts per million.
     public var leastChecksPerMillion = 20_000
+    /// The same for tasks. A batch's results can be recalled, so a check there protects them all.
+    public var leastTaskChecksPerMillion = 30_000
+    /// Whether the client runs for long, so that its fleet's other gateways should find it.
+    public var isServer = false
     /// The peers that a client trusts with its requests as much as its own node.
     public var trusted: [NodeID] = []
     /// The number of layers at each end of a model that untrusted nodes may not run, which makes it
@@ -38,7 +42,9 @@ public struct TrustSettings: Sendable {
     /// adaptive replication).
     static let probationCount = 10
     /// How long a node that was proven dishonest is banned.
-    static let banSeconds: UInt64 = 7 * 86_400
+    public static let banSeconds: UInt64 = 7 * 86_400
+    /// How long a fleet's node is banned for its first fault, which it may be able to repair.
+    public static let repairSeconds: UInt64 = 600
     /// The half-lives of the two parts of a peer's reputation, its streak of correct results and
     /// its fault count, measured from the last update.
     static let streakHalfLifeSeconds: UInt64 = 7 * 86_400

@@ -59,7 +59,7 @@ extension NodeEffect {
         case .stage(.compute(let offer, let step)):
             "compute \(offer.layers.range) \(step.traceText)"
         case .event(let event): event.traceText
-        case .removePiece, .keepReputation, .keepEvidence, .keepTaskEvidence, .keepCertificate,
+        case .removePiece, .keepReputation, .keepConviction, .readProof, .keepCertificate,
             .keepRevocations, .keepMembers, .policy, .deleteModel, .setPause, .findOwnerModel,
             .checkDeposit, .discardDeposit, .readVouchers, .blocks, .stage, .task, .group,
             .keepBacklogs:

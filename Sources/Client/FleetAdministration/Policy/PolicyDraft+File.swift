@@ -28,16 +28,19 @@ extension PolicyDraft {
         return line
     }
 
+    private static func json(_ price: PaymentDetails.Price) -> JSONLine {
+        var line = JSONLine()
+        line.add("input", Money.text(ofRate: price.input))
+        line.add("cached_input", Money.text(ofRate: price.cachedInput))
+        line.add("output", Money.text(ofRate: price.output))
+        if let batch = price.ofBatches { line.add("batch", json(batch)) }
+        return line
+    }
+
     private static func json(_ plan: PaymentPlan) -> JSONLine {
         var (line, prices) = (JSONLine(), JSONLine())
         line.add("currency", plan.currency)
-        for price in plan.prices {
-            var own = JSONLine()
-            own.add("input", Money.text(ofRate: price.input))
-            own.add("cached_input", Money.text(ofRate: price.cachedInput))
-            own.add("output", Money.text(ofRate: price.output))
-            prices.add(price.model, own)
-        }
+        for price in plan.prices { prices.add(price.model, json(price)) }
         if plan.prices.isEmpty {
             line.add("price", Money.text(ofRate: plan.price))
         } else {

@@ -127,14 +127,32 @@ public struct PolicyFile {
             guard model.isPlain, (1...PaymentDetails.nameByteCountLimit).contains(model.utf8.count),
                 Bytes32(hexadecimal: model) == nil
             else { throw own.fault("must be a model's name, or \"*\" for all other models.") }
-            try own.requireKeys(
-                among: ["input", "cached_input", "output"],
-                hints: ["prompt": "input", "cached": "cached_input", "completion": "output"])
-            let input = try own.required("input").micros()
-            return PaymentDetails.Price(
-                model: model, input: input, cachedInput: try own["cached_input"]?.micros() ?? input,
-                output: try own.required("output").micros())
+            let all = try amounts(in: own, beside: ["batch"])
+            var price = PaymentDetails.Price(
+                model: model, input: all[0], cachedInput: all[1], output: all[2])
+            if let batch = own["batch"] {
+                price.batchAmounts = try amounts(in: batch, beside: [], cachedLimit: all[1])
+            }
+            return price
         }
+    }
+
+    /// The prices of input, cached input and output.
+    ///
+    /// - Parameter cachedLimit: The most that cached input costs if it has no price of its own.
+    private static func amounts(
+        in field: PolicyField, beside others: [String], cachedLimit: UInt64 = .max
+    )
+        throws -> [UInt64]
+    {
+        try field.requireKeys(
+            among: ["input", "cached_input", "output"] + others,
+            hints: ["prompt": "input", "cached": "cached_input", "completion": "output"])
+        let input = try field.required("input").micros()
+        return [
+            input, try field["cached_input"]?.micros() ?? min(input, cachedLimit),
+            try field.required("output").micros(),
+        ]
     }
 
     /// Continues a fleet's payment terms as a policy file says.

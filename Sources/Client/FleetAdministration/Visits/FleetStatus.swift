@@ -3,6 +3,7 @@ public import MeshNode
 import Policies
 public import Primitives
 public import Store
+public import Trust
 public import Wire
 
 /// A fleet's roster, joined with the reports of its nodes and with earlier sightings.
@@ -19,6 +20,9 @@ public struct FleetStatus {
     /// The latest sighting of each of a fleet's nodes, including those of this visit.
     public let sightings: [Sighting]
     public private(set) var rows: [Row] = []
+    /// The convicted or accused members, and those whose pay is held.
+    public var convicted: [NodeID: Conviction] = [:]
+    public var held: Set<NodeID> = []
     public let memberCount: Int
     public let policy: (sequence: UInt64, percent: Int)
     public let isSample: Bool
@@ -69,6 +73,16 @@ public struct FleetStatus {
     /// The nodes that have been seen, but not with the newest revocation list.
     public var uninformed: [Row] {
         rows.filter { $0.sighting?.revocationSequence ?? .max < revocationSequence }
+    }
+
+    /// A row's conviction, for as long as its pay is held or for a week.
+    public func conviction(of row: Row) -> Conviction? {
+        guard let found = row.sighting.flatMap({ convicted[$0.node] }) ?? convicted[row.member]
+        else {
+            return nil
+        }
+        return held.contains(row.member) || found.seconds + TrustSettings.banSeconds > now
+            ? found : nil
     }
 
     public var onlineCount: Int { rows.count { $0.report != nil } }

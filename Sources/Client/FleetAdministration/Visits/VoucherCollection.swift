@@ -53,6 +53,7 @@ public struct VoucherCollection {
                 counts += added
             }
         }
+        try visit.exchangeVerdicts(signer: signer)
         try visit.session.leave()
     }
 }

@@ -11,6 +11,8 @@ import Wire
 struct PlannedImage: Sendable {
     let image: ChatImage
     let plan: ImagePlan
+    /// The limit from which the plan follows.
+    let tokenLimit: Int?
 }
 
 /// A model's vision encoder, loaded for the prompts that have images.
@@ -25,12 +27,13 @@ struct OpenedEncoder: Sendable {
     let stageTokenLimit: Int?
 
     func planned(_ image: ChatImage) -> PlannedImage {
-        let limit = [tokenLimit, image.tokenLimit].compactMap { $0 }.min()
+        var limit = [tokenLimit, image.tokenLimit].compactMap { $0 }.min()
         var plan = encoder.plan(for: image.file.size, tokenLimit: limit)
         if let stageTokenLimit, plan.tokenCount > stageTokenLimit {
-            plan = encoder.plan(for: image.file.size, tokenLimit: stageTokenLimit)
+            limit = stageTokenLimit
+            plan = encoder.plan(for: image.file.size, tokenLimit: limit)
         }
-        return PlannedImage(image: image, plan: plan)
+        return PlannedImage(image: image, plan: plan, tokenLimit: limit)
     }
 }
 

@@ -19,6 +19,8 @@ public struct OpenedModel: Sendable {
     public let text: TextModel
     let traits: ModelTraits
     let grammars: ModelGrammars
+    /// Whether a chat template may put today's date in the prompt.
+    let readsDate: Bool
     /// The name or digest by which the model was requested.
     var requestedName: String
     var draft = DraftSource.automatic
@@ -41,6 +43,8 @@ public struct OpenedModel: Sendable {
             chatTemplate: templates.source(for: stored.manifest, in: store))
         traits = ModelTraits(text)
         grammars = ModelGrammars(text)
+        readsDate = [text.tokenizer.model.chatTemplate, text.tokenizer.model.toolTemplate]
+            .contains { $0?.contains("strftime_now") == true }
     }
 }
 

@@ -3,6 +3,7 @@ import JSON
 import Platform
 import Primitives
 import TextInput
+public import Trust
 
 /// The results file of `bored batch`, which doubles as the journal for resuming.
 public final class BatchOutput {
@@ -25,6 +26,7 @@ public final class BatchOutput {
     private var byteCount = 0
     private let output: ResumableOutput
     private var lock: FileLock?
+    private let authorship: AuthorshipLog
 
     /// Where results go whose requests have changed or were removed.
     public var outdatedPath: String { path + ".outdated" }
@@ -35,6 +37,7 @@ public final class BatchOutput {
     /// - Parameter isReadOnly: Whether the file is neither created nor locked.
     public init(path: String, isReadOnly: Bool) throws {
         (self.path, output) = (path, ResumableOutput(path: path, command: "bored batch"))
+        authorship = AuthorshipLog(for: path)
         guard Files.permissions(path) == nil || Files.byteCount(path) != nil else {
             throw OutputError.unusable(
                 "--output must be a regular file, because it also records progress.")
@@ -46,9 +49,29 @@ public final class BatchOutput {
         else { throw OutputError.unusable("Results are not compressed. End --output with .jsonl.") }
         if !isReadOnly { lock = try output.lock(output.open(journal: path, flags: O_APPEND)) }
         if Files.byteCount(path) != nil { try read() }
+        if !isReadOnly, stored.isEmpty { authorship.remove() }
+    }
+
+    /// The requests whose results a node computed unchecked before it was convicted.
+    public func recalled(by convictions: Convictions) throws -> Set<BatchDigest> {
+        let keys = try authorship.recalled(by: convictions)
+        return Set(keys.compactMap { Self.digest(of: Array(("{\"id\":\"" + $0).utf8)) })
+    }
+
+    /// Moves some results of this run or earlier ones to `outdatedPath`, and returns how many there
+    /// were.
+    public func recall(_ recalled: Set<BatchDigest>) throws -> Int {
+        guard !recalled.isEmpty else { return 0 }
+        try read()
+        let kept = Set(stored.keys).subtracting(recalled)
+        let count = stored.count - kept.count
+        if count > 0 { try keep(only: kept) }
+        stored = stored.filter { kept.contains($0.key) }
+        return count
     }
 
     private func read() throws {
+        (stored, lines, byteCount) = ([:], [], 0)
         var file = try FileLines(path: path)
         var origins: Set<Origin> = []
         while let line = try file.next() {
@@ -106,6 +129,7 @@ public final class BatchOutput {
 
     /// Appends a result. A failed write leaves no partial line.
     public func add(_ result: BatchResult) throws(OutputError) {
+        try authorship.add([BatchResult.idPrefix + result.request.digest.text], result.authorship)
         let line = result.json + "\n"
         do throws(SystemError) { try lock?.file.append(line) } catch {
             try? lock?.file.resize(byteCount)
@@ -142,7 +166,7 @@ public final class BatchOutput {
         return Origin(
             fingerprint: result["fingerprint"]?.string, model: response["body"]?["model"]?.string,
             modelDigest: response["body"]?["system_fingerprint"]?.string.map {
-                String($0.trimmingPrefix("fp_"))
+                String($0.trimmingPrefix("fp_").prefix(16))
             })
     }
 }

@@ -1,4 +1,5 @@
 import JSON
+public import Primitives
 
 /// The outcome of one request of a batch: an HTTP response, or an error that prevented one.
 public struct BatchResult: Sendable {
@@ -10,6 +11,7 @@ public struct BatchResult: Sendable {
     public let problem: BatchProblem?
     /// The hash of the model and the settings that have determined the response.
     public var fingerprint: String?
+    public var authorship = Authorship()
 
     public init(
         _ request: BatchRequest, response: (status: Int, body: String)? = nil,

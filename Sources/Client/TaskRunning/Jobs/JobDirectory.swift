@@ -2,6 +2,7 @@ import Glibc
 import JSON
 import Platform
 public import Primitives
+public import Trust
 public import Workloads
 
 /// The output directory of `bored job run`, which doubles as the journal for resuming: a task is
@@ -18,6 +19,7 @@ public final class JobDirectory {
     public let staleCount: Int
     private let job: JobPlan
     private let record: FileLock
+    private let authorship: AuthorshipLog
 
     /// Opens or creates a job's output directory, and gives each result the number that its task
     /// has now. Throws if another run is using the directory, or if it is another job's.
@@ -30,6 +32,7 @@ public final class JobDirectory {
         let resumption = try JobResumption(job, in: path)
         (self.path, self.job, staleCount) = (path, job, resumption.staleCount)
         record = lock
+        authorship = AuthorshipLog(for: path)
         let isNew = !JobRecord(in: path).differences(from: job.identity).isEmpty
         do throws(SystemError) {
             if isRecorded { try setAside(resumption, dropsFailures: isNew || job.hasLists) }
@@ -129,7 +132,10 @@ public final class JobDirectory {
 
     /// Writes a task's result under its number. Its standard output comes last, so that a crash
     /// leaves either the whole result or a task that is not done.
-    public func save(_ result: WebAssemblyResult, as index: Int, key: Digest) throws(OutputError) {
+    public func save(
+        _ result: WebAssemblyResult, as index: Int, key: Digest, from origin: Authorship
+    ) throws(OutputError) {
+        try authorship.add([job.needsKeys ? key.description : String(index)], origin)
         try saveMessages(of: result, as: index)
         Files.removeAll(files(index))
         if !result.files.entries.isEmpty {
@@ -152,6 +158,26 @@ public final class JobDirectory {
                 try File(path + name, O_WRONLY | O_CREAT | O_APPEND).append(line)
             }
         }
+    }
+
+    /// Deletes the results that a node computed unchecked before it was convicted, and any steps
+    /// that followed them. Returns their number.
+    public func recall(by convictions: Convictions) throws -> Int {
+        let recalled = try authorship.recalled(by: convictions)
+        guard !recalled.isEmpty else { return 0 }
+        var indexes = Set(recalled.compactMap { Int($0) })
+        if job.needsKeys {
+            let keys = try JobResumption.readKeys(in: path)
+            indexes = Set(keys.filter { recalled.contains($1.description) }.keys)
+            for place in recalled.flatMap(places(of:)) { Files.removeAll(place) }
+        }
+        // The step itself may be gone, since only the latest state is needed.
+        if job.isSequence, let first = indexes.min() {
+            try forEachResult { if $0 > first { indexes.insert($0) } }
+        }
+        let stored = indexes.filter(hasResult)
+        for place in stored.sorted(by: >).flatMap(places(of:)) { Files.removeAll(place) }
+        return stored.count
     }
 
     /// Keeps the standard error of a task's latest run and, if that failed, its standard output.

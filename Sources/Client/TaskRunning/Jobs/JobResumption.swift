@@ -68,7 +68,7 @@ public struct JobResumption {
     }
 
     /// Reads the journal of keys, and skips a line that a crash has cut short.
-    private static func readKeys(in path: String) throws -> [Int: Digest] {
+    static func readKeys(in path: String) throws -> [Int: Digest] {
         let bytes = try Files.read(path + JobDirectory.keysName, limit: 80 * Limits.jobTaskCount)
         var keys: [Int: Digest] = [:]
         for line in (bytes ?? []).split(separator: UInt8(ascii: "\n")) {

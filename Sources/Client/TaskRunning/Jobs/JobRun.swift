@@ -1,4 +1,4 @@
-import Primitives
+public import Primitives
 public import Tasks
 public import Workloads
 
@@ -11,7 +11,7 @@ public struct JobRun {
         case waiting
         /// No node has taken a task for a while, and the job goes on waiting.
         case stalled(JobError)
-        case succeeded(index: Int, WebAssemblyResult, worker: String)
+        case succeeded(index: Int, WebAssemblyResult, worker: String, Authorship)
         case failed(index: Int, Failure, worker: String)
     }
 
@@ -135,12 +135,18 @@ public struct JobRun {
                 feed.add(work.bundle, for: work)
                 try report(.started(index: index))
             }
-            guard !feed.isEmpty else { return isHopeless ? .abandoned : .completed }
+            guard !feed.isEmpty else {
+                while !isHopeless, !pool.conclude(within: .milliseconds(100)) {
+                    try report(.waiting)
+                    if isInterrupted() { return .interrupted }
+                }
+                return isHopeless ? .abandoned : .completed
+            }
             try report(.waiting)
             var ended = feed.next(within: .milliseconds(100))
             guard isInterrupted() else {
                 guard let ended else { continue }
-                let event = try take(ended)
+                let event = try take(ended, feed.authorship)
                 if case .stalled = event { feed.add(ended.work.bundle, for: ended.work) }
                 try report(event)
                 guard !isModuleUnusable else { return .abandoned }
@@ -149,7 +155,7 @@ public struct JobRun {
             // Results that have arrived are kept. Failures may be due to the interruption.
             while let task = ended.take() ?? feed.next(within: .zero) {
                 if case .done(let result) = task.outcome, result.succeeded {
-                    try report(try take(task))
+                    try report(try take(task, feed.authorship))
                 }
             }
             return .interrupted
@@ -159,7 +165,9 @@ public struct JobRun {
     private typealias Work = (index: Int, bundle: TaskBundle, byteCount: Int)
     private typealias Feed = TaskFeed<Work, WebAssemblyResult>
 
-    private mutating func take(_ ended: Feed.Ended) throws(JobError) -> Event {
+    private mutating func take(_ ended: Feed.Ended, _ authorship: Authorship) throws(JobError)
+        -> Event
+    {
         let failure: Failure
         switch ended.outcome {
         case .done(let result): failure = .program(result)
@@ -174,7 +182,7 @@ public struct JobRun {
         if case .program(let result) = failure, result.succeeded {
             hasResult = true
             if isSequence { continueSequence(with: result) }
-            return .succeeded(index: ended.work.index, result, worker: ended.worker)
+            return .succeeded(index: ended.work.index, result, worker: ended.worker, authorship)
         }
         if case .program(let result) = failure {
             isModuleUnusable = result.isOfUnusableModule && !hasResult

@@ -5,6 +5,7 @@ public import Primitives
 public import Tasks
 import Tables
 public import TextInput
+public import Trust
 import Workloads
 
 /// Embeds every line or row of files that may be larger than memory.
@@ -23,6 +24,8 @@ public struct FileEmbedding {
     public enum Phase {
         case reading
         case computing(RunProgress)
+        /// So many embeddings are to be computed again, because their node has been convicted.
+        case recalled(count: Int)
         /// The output file is being written, and this fraction of it is complete.
         case writing(Double)
     }
@@ -74,7 +77,10 @@ public struct FileEmbedding {
         }
         (self.rows, self.prefix, self.output, self.model) = (rows, prefix, output, model)
         journal = try SequenceJournal(for: output, model: model)
-        guard let finished = FinishedEmbeddings(output) else { return }
+        guard let finished = FinishedEmbeddings(output) else {
+            if journal.recordCount == 0 { journal.authorship.remove() }
+            return
+        }
         var (lines, unwanted) = (try rows.reader(), try finished.keys())
         let count = unwanted.count
         while let line = try next(of: &lines, at: 0, { _ in }) { unwanted.remove(line.key) }
@@ -92,18 +98,28 @@ public struct FileEmbedding {
     ///   is not called if nothing is missing.
     public mutating func run(
         computesLocally: Bool, now: () -> Instant, openPool: (Bool) throws -> any TaskPool,
-        observer: Observer
+        convictions: () throws -> Convictions = { Convictions() }, observer: Observer
     ) throws {
+        _ = try recall(by: convictions(), observer)
         let isLarge = try survey(observer)
         try observer(
             .computing(RunProgress(taskCount: lineCount, resumedCount: resumedCount, at: now())))
         if resumedCount < lineCount {
-            let pool = try openPool(isLarge)
-            try compute(
-                SequenceFeed(model, pool: pool, computesLocally: computesLocally), now: now,
-                observer)
+            let feed = SequenceFeed<SequenceJournal.Key>(
+                model, pool: try openPool(isLarge), computesLocally: computesLocally)
+            var missingCount = lineCount - resumedCount
+            while missingCount > 0 {
+                try compute(missingCount, with: feed, now: now, observer)
+                missingCount = try recall(by: convictions(), observer)
+            }
         }
         try writeOutput(observer)
+    }
+
+    private func recall(by convictions: Convictions, _ observer: Observer) throws -> Int {
+        let count = try journal.recall(by: convictions)
+        if count > 0 { try observer(.recalled(count: count)) }
+        return count
     }
 
     /// Counts the lines that an earlier run finished. Returns whether
@@ -126,11 +142,13 @@ public struct FileEmbedding {
 
     /// Computes the embeddings that the progress file lacks.
     private mutating func compute(
-        _ feed: SequenceFeed<SequenceJournal.Key>, now: () -> Instant, _ observer: Observer
+        _ missingCount: Int, with feed: SequenceFeed<SequenceJournal.Key>, now: () -> Instant,
+        _ observer: Observer
     ) throws {
         var lines = try rows.reader()
-        var progress = RunProgress(taskCount: lineCount, resumedCount: resumedCount, at: now())
-        var (readCount, remainingCount) = (0, lineCount - resumedCount)
+        var progress = RunProgress(
+            taskCount: lineCount, resumedCount: max(0, lineCount - missingCount), at: now())
+        var (readCount, remainingCount) = (0, missingCount)
         let earlierCount = journal.recordCount
         while readCount < lineCount || !feed.isEmpty {
             while readCount < lineCount, feed.hasRoom {
@@ -148,12 +166,14 @@ public struct FileEmbedding {
                     feed.add(try tokens(of: line), tag: line.key, remainingCount: remainingCount)
                 }
             }
-            for (key, vector) in feed.next(within: TaskPools.pollInterval) {
-                try journal.save(try vector.get(), for: key)
-                progress.add(succeeded: true, at: now())
-            }
+            let ended = feed.next(within: TaskPools.pollInterval)
+            let results = ended.compactMap { key, output in (try? output.get()).map { (key, $0) } }
+            try journal.save(results, feed.authorship)
+            for (_, output) in ended { _ = try output.get() }
+            if !results.isEmpty { progress.add(doneCount: results.count, at: now()) }
             try observer(.computing(progress))
         }
+        while !feed.conclude(within: TaskPools.pollInterval) { try observer(.computing(progress)) }
         shares = feed.shares
     }
 

@@ -4,6 +4,7 @@ import Platform
 import Primitives
 public import Store
 public import Tasks
+import Trust
 public import Workloads
 
 /// Reranks documents, and keeps the logits of a large job in the data directory until its result
@@ -30,12 +31,15 @@ public struct ResumableRanking {
         guard
             let journal = try? SequenceJournal(for: folder + "/" + hexadecimal(name), model: model)
         else { return }
-        let others = Files.list(folder).map { folder + "/" + $0 }.filter { $0 != journal.path }
+        let others = Files.list(folder).filter { !$0.hasPrefix(".") }.map { folder + "/" + $0 }
+            .filter { $0 != journal.path }
         let byAge = others.map { (Files.stamp($0)?.seconds ?? 0, $0) }.sorted(by: >)
         for (_, path) in byAge.dropFirst(Limits.unfinishedRankingCount - 1) {
             try? Files.remove(path)
+            AuthorshipLog(for: String(path.dropLast(SequenceJournal.path(for: "").count))).remove()
         }
         self.journal = journal
+        _ = try? journal.recall(by: data?.convictions() ?? Convictions())
         keys = inputs.map { input in
             var writer = ByteWriter()
             for number in [input.documentStart] + input.ids { writer.writeVarint(number) }
@@ -58,10 +62,11 @@ public struct ResumableRanking {
         if !rest.isEmpty {
             _ = try model.outputs(
                 for: rest, pool: model.isWorthSpreading(rest) ? try openPool() : nil,
+                concludes: true,
                 check: { count throws(SequenceError) in try check(resumedCount + count) },
-                finished: { index, output in
+                finished: { index, output, authorship in
                     outputs[missing[index]] = output
-                    try? journal?.save(output, for: keys[missing[index]])
+                    try? journal?.save([(keys[missing[index]], output)], authorship)
                 })
         }
         try check(inputs.count)
@@ -69,5 +74,9 @@ public struct ResumableRanking {
     }
 
     /// Deletes the saved logits.
-    public func forget() { if let journal { try? Files.remove(journal.path) } }
+    public func forget() {
+        guard let journal else { return }
+        try? Files.remove(journal.path)
+        journal.authorship.remove()
+    }
 }

@@ -18,6 +18,8 @@ public final class SequenceFeed<Tag> {
     public let model: OpenedSequenceModel
     /// How many inputs of an embedding or reranking job each worker has computed, by its name.
     public private(set) var shares: [String: Int] = [:]
+    /// The authorship of the outputs that `next` has last returned.
+    public private(set) var authorship = Authorship()
     private var feed: TaskFeed<Group, [[Float]]>
     private var open = Group()
     /// The inputs that no worker will compute, which are left to the calling thread.
@@ -40,6 +42,9 @@ public final class SequenceFeed<Tag> {
 
     /// Whether every input of an embedding or reranking job so far has been answered.
     public var isEmpty: Bool { open.inputs.isEmpty && feed.isEmpty && leftovers.isEmpty }
+
+    /// See `TaskPool.conclude`.
+    public func conclude(within time: Interval) -> Bool { feed.pool.conclude(within: time) }
 
     /// Adds an input to an embedding or reranking job.
     ///
@@ -64,11 +69,13 @@ public final class SequenceFeed<Tag> {
     {
         if hasRoom { seal() }
         feed.submit()
+        authorship = Authorship()
         guard leftovers.isEmpty else { return computeLeftovers() }
         guard let (group, outcome, worker) = feed.next(within: time) else { return [] }
         switch outcome {
         case .done(let outputs):
             shares[worker, default: 0] += outputs.count
+            authorship = feed.authorship
             return zip(group.tags, outputs).map { ($0, .success($1)) }
         case .failed(.failed(let failure)):
             return group.tags.map { ($0, .failure(.tasks(failure, model: model.name))) }
@@ -141,39 +148,43 @@ extension OpenedSequenceModel {
     ///
     /// - Parameters:
     ///   - pool: runs the inputs as tasks, and is then closed. Nil to use this process's threads.
+    ///   - concludes: whether to wait for closing checks, which a waiting customer would notice.
     ///   - begin: called with an input's index when its computation starts.
     ///   - check: called often, with the number of finished inputs. It throws to cancel the rest.
-    ///   - finished: called with each input's index and output.
+    ///   - finished: called with each input's index and output, and again after a recall.
     public func outputs(
-        for inputs: [TokenSequence], pool: (any TaskPool)?, begin: (Int) -> Void = { _ in },
+        for inputs: [TokenSequence], pool: (any TaskPool)?, concludes: Bool = false,
+        begin: (Int) -> Void = { _ in },
         check: (Int) throws(SequenceError) -> Void = { _ in },
-        finished: (Int, [Float]) -> Void = { _, _ in }
+        finished: (Int, [Float], Authorship) -> Void = { _, _, _ in }
     ) throws(SequenceError) -> [[Float]] {
         guard let pool else {
             let outputs = try compute(inputs) { batch throws(SequenceError) in
                 try check(batch.lowerBound)
                 for index in batch { begin(index) }
             }
-            for (index, output) in outputs.enumerated() { finished(index, output) }
+            for (index, output) in outputs.enumerated() { finished(index, output, Authorship()) }
             return outputs
         }
         var outputs = [[Float]](repeating: [], count: inputs.count)
         let feed = SequenceFeed<Int>(self, pool: pool)
-        var (addedCount, doneCount) = (0, 0)
+        var authorships = inputs.map { _ in Authorship() }
+        var (waiting, doneCount, isRecall) = (Array(inputs.indices)[...], 0, false)
         while doneCount < inputs.count {
             try check(doneCount)
-            while addedCount < inputs.count, feed.hasRoom {
-                begin(addedCount)
-                feed.add(
-                    inputs[addedCount], tag: addedCount,
-                    remainingCount: inputs.count - addedCount - 1)
-                addedCount += 1
+            while feed.hasRoom, let index = waiting.popFirst() {
+                if !isRecall { begin(index) }
+                feed.add(inputs[index], tag: index, remainingCount: waiting.count)
             }
             for (index, output) in feed.next(within: TaskPools.pollInterval) {
-                outputs[index] = try output.get()
-                finished(index, outputs[index])
+                (outputs[index], authorships[index]) = (try output.get(), feed.authorship)
+                finished(index, outputs[index], feed.authorship)
                 doneCount += 1
             }
+            guard doneCount == inputs.count else { continue }
+            while concludes, !feed.conclude(within: TaskPools.pollInterval) { try check(doneCount) }
+            waiting = inputs.indices.filter { pool.recalls(authorships[$0]) }[...]
+            (doneCount, isRecall) = (doneCount - waiting.count, true)
         }
         return outputs
     }

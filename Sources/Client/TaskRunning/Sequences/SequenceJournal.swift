@@ -2,6 +2,7 @@ import Identity
 import Platform
 import Primitives
 import Tasks
+import Trust
 import Workloads
 
 /// The file that keeps finished embeddings or logits until all are done, so that an interrupted run
@@ -20,6 +21,7 @@ final class SequenceJournal {
     private static let slotsHeader = Array("bored embed progress 1\n".utf8)
 
     let path: String
+    let authorship: AuthorshipLog
     private let lock: FileLock
     private let model: Digest
     private let vectorByteCount: Int
@@ -33,7 +35,7 @@ final class SequenceJournal {
     /// Opens or creates the progress file for an output. Throws if another run is using it, or if
     /// the file is something else.
     init(for output: String, model: OpenedSequenceModel) throws {
-        path = Self.path(for: output)
+        (path, authorship) = (Self.path(for: output), AuthorshipLog(for: output))
         (self.model, vectorByteCount) = (model.program.digest, 4 * model.weights.outputCount)
         let output = ResumableOutput(path: output, command: "bored embed")
         lock = try output.lock(try output.open(journal: path))
@@ -79,6 +81,24 @@ final class SequenceJournal {
         let record = Self.seal(of: vector, for: key) + SequenceTask.bytes(of: vector)
         try write(record, at: offset(of: recordCount))
         try index(key)
+    }
+
+    /// Saves the results of one task, and who has computed them.
+    func save(_ results: [(key: Key, vector: [Float])], _ origin: Authorship) throws(OutputError) {
+        guard !results.isEmpty else { return }
+        try authorship.add(results.map { String($0.key, radix: 16) }, origin)
+        for (key, vector) in results { try save(vector, for: key) }
+    }
+
+    /// Erases the results that a node computed unchecked before it was convicted, and returns
+    /// their number.
+    func recall(by convictions: Convictions) throws -> Int {
+        let keys = try authorship.recalled(by: convictions).compactMap { Key($0, radix: 16) }
+        let numbers = keys.compactMap { records.removeValue(forKey: $0) }
+        let erased = [UInt8](repeating: 0, count: recordByteCount - 16)
+        // The key stays, so that the record still hides earlier ones for it.
+        for number in numbers { try write(erased, at: offset(of: number) + 16) }
+        return numbers.count
     }
 
     /// Makes a record of the slot that an older release filled for an input, if there is one. A

@@ -1,5 +1,5 @@
 import Adapters
-import Primitives
+public import Primitives
 public import Tasks
 import Tensors
 import Training
@@ -25,6 +25,8 @@ public final class TrainingWorkers {
     public var waitsForNodes = false
     /// Whether the run has found every node busy, and has had no result since.
     public private(set) var isStalled = false
+    /// Is called with the authorship of each task's result.
+    public var noteAuthorship: (Authorship) throws -> Void = { _ in }
     private var feed: Feed
     private let openLocalPool: () throws -> any TaskPool
 
@@ -37,6 +39,9 @@ public final class TrainingWorkers {
         feed = Self.feed(pool, retry: retry)
         self.openLocalPool = openLocalPool
     }
+
+    /// See `TaskPool.conclude`.
+    public func conclude(within time: Interval) -> Bool { feed.pool.conclude(within: time) }
 
     /// Cancels the unfinished tasks. Called once.
     public func close() { feed.pool.close() }
@@ -82,7 +87,9 @@ public final class TrainingWorkers {
             if let (work, outcome, worker) = feed.next(within: .milliseconds(100)) {
                 isStalled = false
                 switch outcome {
-                case .done(let result): results[work.index] = (result, worker)
+                case .done(let result):
+                    try noteAuthorship(feed.authorship)
+                    results[work.index] = (result, worker)
                 case .retryLocally: break
                 case .failed(.failed(.noWorker(.busy))) where waitsForNodes:
                     isStalled = true

@@ -2,8 +2,10 @@ import Gateway
 import Generating
 import HTTP
 import JSON
+import MeshSession
 import Platform
 import Primitives
+import Trust
 
 /// Serves `/v1/files` and `/v1/batches`, on a thread that may wait for the disk.
 final class BatchAPI: Sendable {
@@ -61,6 +63,7 @@ final class BatchAPI: Sendable {
 
     private func reply(to request: Request, _ store: BatchStore) throws -> Reply {
         let (id, principal) = (request.id, try request.caller.principal())
+        let convictions = queue.service.session.convictions
         switch request.route {
         case .upload: return .json(try upload(FileUpload(request.call), of: principal, store).json)
         case .listFiles:
@@ -77,14 +80,16 @@ final class BatchAPI: Sendable {
         case .create: return .json(try create(request, store).json)
         case .listBatches:
             let query = try ListQuery(request.query, standardLimit: 20, maximum: 100)
+            let batches = try store.batches(of: principal, on: query)
             return .json(
-                query.page(of: try store.batches(of: principal, on: query).map { ($0.id, $0.json) })
+                query.page(of: try batches.map { ($0.id, try store.json(of: $0, by: convictions)) })
             )
         case .batch, .cancel:
             guard let batch = try store.batch(id, of: principal) else {
                 throw GatewayError.missing("batch", id)
             }
-            return .json(try (request.route == .cancel ? cancel(batch, store) : batch).json)
+            let latest = request.route == .cancel ? try cancel(batch, store) : batch
+            return .json(try store.json(of: latest, by: convictions))
         }
     }
 

@@ -3,6 +3,7 @@ import Gateway
 import JSON
 import Platform
 import Primitives
+import Wire
 
 /// The folder with an API server's files and batches: `index.db`, each file's contents under its
 /// ID, and a `BatchJournal` for each running batch. Several processes may use it, and each instance
@@ -24,11 +25,18 @@ final class BatchStore {
         CREATE INDEX files_by_customer ON files (customer, id);
         CREATE INDEX batches_by_customer ON batches (customer, id);
         CREATE INDEX batches_by_end ON batches (ended);
+        """,
+        // The `custom_id` of each result that a node has computed unchecked, as a JSON array.
         """
+        CREATE TABLE unchecked (
+            node BLOB NOT NULL, batch TEXT NOT NULL, seconds INTEGER NOT NULL, ids TEXT NOT NULL,
+            PRIMARY KEY (node, batch, seconds)
+        );
+        """,
     ]
 
     let folder: String
-    private let database: Database
+    let database: Database
     private var now: Int { Int(SystemClock.wallSeconds()) }
 
     static func exists(in folder: String) -> Bool { Files.stamp(folder + "/index.db") != nil }
@@ -58,8 +66,10 @@ final class BatchStore {
 
     func path(of id: String) -> String { folder + "/" + id }
 
-    /// The time, a count within that second, and random digits.
-    private func newID(_ prefix: String, in table: String, of principal: Principal)
+    /// The time, a count within that second, and 16 digits that are random after the mark.
+    private func newID(
+        _ prefix: String, mark: UInt64 = 0, in table: String, of principal: Principal
+    )
         throws(DataError) -> String
     {
         let start = prefix + String(now, radix: 16)
@@ -67,7 +77,10 @@ final class BatchStore {
             "SELECT count(*) FROM \(table) WHERE customer = ? AND id > ?",
             [SQLValue(principal), .text(start)])[0][0].integer
         return start + String(0x10000 + count, radix: 16).suffix(4)
-            + hexadecimal(SystemEntropy.bytes(8))
+            + hexadecimal(
+                SystemEntropy.bytes(8).enumerated().map {
+                    $1 | UInt8(truncatingIfNeeded: mark >> (56 - 8 * $0))
+                })
     }
 
     /// The clauses that select the rows of the principal `?1`. Both the table and its index must
@@ -117,6 +130,7 @@ final class BatchStore {
         try deleteExpiredFiles()
         try database.run(
             "DELETE FROM batches WHERE ended < ?", [SQLValue(now - Limits.storedFileSeconds)])
+        try database.run("DELETE FROM unchecked WHERE batch NOT IN (SELECT id FROM batches)")
         for name in Files.list(folder) where name.hasPrefix("file-") || name.hasPrefix("batch_") {
             // The index may have been lost, and may yet be restored.
             guard Files.stamp(path(of: name))?.seconds ?? now < now - Limits.storedFileSeconds
@@ -193,7 +207,8 @@ final class BatchStore {
         -> StoredBatch
     {
         let batch = StoredBatch(
-            id: try newID("batch_", in: "batches", of: principal), of: principal,
+            id: try newID("batch_", mark: UsageRow.Key.batchMark, in: "batches", of: principal),
+            of: principal,
             revocationCount: revocationCount, new)
         try database.run(
             "INSERT INTO batches VALUES (?, ?, ?, ?, NULL, ?, ?)",

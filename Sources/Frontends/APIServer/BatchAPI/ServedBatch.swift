@@ -7,6 +7,7 @@ import Primitives
 import Store
 import Tables
 import TaskRunning
+import Trust
 import Wire
 
 /// Takes one batch of the Batch API from wherever it stands to its end, on a thread of its own.
@@ -84,6 +85,14 @@ final class ServedBatch {
             let name = plan.models.first.flatMap { models[$0.name]?.name }
             $0.fields.set(name.map(JSONValue.string) ?? .null, for: "model")
         }
+        repeat { try run(plan, with: models) } while try recall()
+        batch = try store.change(batch) {
+            if $0.status == .inProgress { $0.status = .finalizing }
+        }
+    }
+
+    /// Runs the requests that have no result.
+    private func run(_ plan: BatchPlan, with models: [BatchModelName: BatchModel]) throws {
         let runner = try BatchRunner(
             plan, isDone: plan.items.indices.map(journal.numbers.contains), models: models, client)
         runner.metrics = queue.requestMetrics
@@ -104,9 +113,13 @@ final class ServedBatch {
             listing?.update(runner.progress, stall: runner.stall?.clause)
         }
         try save()
-        batch = try store.change(batch) {
-            if $0.status == .inProgress { $0.status = .finalizing }
-        }
+    }
+
+    /// Takes back the results of convicted nodes, and returns whether there were any.
+    private func recall() throws(DataError) -> Bool {
+        let count = try journal.recall(by: queue.service.session.convictions)
+        if count > 0 { client.note(AuthorshipLog.notice(count: count)) }
+        return count > 0
     }
 
     private func model(_ name: BatchModelName, line: Int) throws -> BatchModel {
@@ -186,7 +199,14 @@ final class ServedBatch {
     // MARK: the end
 
     private func finish(_ end: BatchEnd) throws {
-        if batch.hasStarted, end.status != .completed { try failRest(end) }
+        if batch.hasStarted, end.status != .completed {
+            _ = try journal.recall(by: queue.service.session.convictions)
+            try failRest(end)
+            // No meter takes back what recalled results have cost.
+            if batch.principal.isCustomer, journal.hasRecalled {
+                try customers.restore(journal.totals.map(UsageRow.init))
+            }
+        }
         // Until the bill is on disk, only the journal can restore it.
         try customers.awaitSaved(serial: batch.serial)
         var files: [String: String] = [:]
@@ -201,6 +221,7 @@ final class ServedBatch {
                 try store.publish(file: id, lifeSeconds: batch.outputLifeSeconds)
                 batch.fields.set(.string(id), for: field)
             }
+            try store.keepUncheckedResults(of: batch, from: journal)
             report(to: &batch)
             batch.set(errors: end.causes)
             batch.status = batch.status == .cancelling ? .cancelled : end.status

@@ -2,6 +2,7 @@ import Gateway
 import JSON
 import Platform
 import Primitives
+import Wire
 
 /// A batch that a client has created. It is stored as the object that the API shows.
 struct StoredBatch: Sendable {
@@ -28,7 +29,11 @@ struct StoredBatch: Sendable {
     var requestCount: Int { fields["request_counts"]?["total"]?.integer ?? 0 }
     var hasStarted: Bool { fields["in_progress_at"]?.integer != nil }
     /// The random end of the ID, which keys the batch's totals among its customer's usage.
-    var serial: UInt64 { UInt64(id.suffix(15), radix: 16) ?? 0 }
+    var serial: UInt64 {
+        let digits = UInt64(id.suffix(16), radix: 16) ?? 0
+        // The batches of earlier releases have no mark, and use 15 digits.
+        return digits >= UsageRow.Key.batchMark ? digits : (digits << 4) >> 4
+    }
 
     /// Setting it also notes the time.
     var status: Status {

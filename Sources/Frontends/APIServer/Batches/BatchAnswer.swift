@@ -1,5 +1,6 @@
 import Chats
 import Gateway
+import Primitives
 
 /// One attempt at a batch's request for text, which builds the response from generation events.
 struct BatchAnswer {
@@ -9,6 +10,10 @@ struct BatchAnswer {
     /// Whether a response ended early, for lack of KV cache or of quota.
     private(set) var isCutShort = false
     let answerCount: Int
+    private(set) var authorship = Authorship()
+    /// The tokens of the prompts that came from a prefix cache, which the response does not show.
+    private(set) var cachedCount = 0
+    private let answersPerPrompt: Int
     private let tokenLimit: Int
     private var writer: any AnswerWriter
     private var openCount: Int
@@ -17,7 +22,7 @@ struct BatchAnswer {
         (self.item, self.writer, self.isAlone) = (item, writer, isAlone)
         tokenLimit = asked.maximumTokenCount ?? .max
         answerCount = asked.prompts.count * asked.answerCount
-        openCount = answerCount
+        (openCount, answersPerPrompt) = (answerCount, asked.answerCount)
     }
 
     /// Handles an event. Returns the HTTP body once all responses are complete.
@@ -29,6 +34,8 @@ struct BatchAnswer {
             openCount -= 1
             let isEarly = end.reason == .length && end.tokenCount < tokenLimit
             if end.isCutShort || isEarly && item.meter?.isExhausted == true { isCutShort = true }
+            authorship.add(end.authorship)
+            if answer % answersPerPrompt == 0 { cachedCount += end.cachedTokenCount }
             end.cachedTokenCount = 0
             event = .ended(answer: answer, end)
         }

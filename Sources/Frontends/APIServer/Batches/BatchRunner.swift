@@ -20,6 +20,8 @@ public final class BatchRunner {
     public var atOnce: Int?
     /// Whether a disagreement between two chains is a request's result, and not retried.
     public var recordsDisputes = false
+    /// Whether every response gets a record, whatever its request says.
+    public var wantsRecords = false
     /// The batch's share of the requests that a server can have open.
     var share = Limits.batchAtOnceCount
     /// Where a server counts the batch's responses.
@@ -48,6 +50,8 @@ public final class BatchRunner {
     /// The computers of the latest responses.
     private var chains: [[String]] = [] { didSet { chainCount = Set(chains).count } }
     private var chainCount = 0
+    /// Gets a message when the closing checks have ended. Nil until they begin.
+    private var conclusion: Mailbox<Void>?
     /// How many requests fit the KV caches and the quota. It halves when a response is cut short,
     /// and grows back slowly.
     private var room = Double(Limits.batchAtOnceCount)
@@ -66,12 +70,18 @@ public final class BatchRunner {
             taskCount: isDone.count, resumedCount: isDone.count { $0 }, at: SystemClock.now())
     }
 
-    public var isFinished: Bool { progress.doneCount + progress.failedCount == progress.taskCount }
+    /// Whether every request has its result, and the closing checks have ended. The owner then
+    /// recalls the results of convicted nodes, and runs those requests again.
+    public private(set) var isFinished = false
     /// Why requests are being retried, unless one has succeeded since.
     public var stall: GatewayError? { backoff.cause }
 
     /// Starts more requests, waits briefly, and returns the results that have arrived.
     public func turn() throws -> [Outcome] {
+        guard progress.doneCount + progress.failedCount < progress.taskCount else {
+            conclude()
+            return []
+        }
         let deadline = SystemClock.now() + Limits.batchTurnTime
         while hasRoom, sequences.hasRoom, !backoff.lasts(at: SystemClock.now()),
             SystemClock.now() < deadline, let item = try repeated.popFirst() ?? nextItem()
@@ -84,6 +94,16 @@ public final class BatchRunner {
             if let event { take(event, of: id) } else { noteDelegation(of: id) }
         }
         return exchange(&outcomes, with: [])
+    }
+
+    private func conclude() {
+        if conclusion == nil {
+            let ended = Mailbox<Void>(capacity: 1, doorbell: client.doorbell)
+            client.service.conclude(for: client.principal.id) { ended.require(()) }
+            conclusion = ended
+        }
+        isFinished = sequences.conclude() && conclusion?.count == 1
+        if !isFinished { client.rest() }
     }
 
     /// Cancels the requests that are under way. They are not charged.
@@ -136,6 +156,7 @@ public final class BatchRunner {
                 if asked.model.isEmpty, client.settings.followsUpdates {
                     asked.model = model?.name ?? ""
                 }
+                asked.wantsRecord = asked.wantsRecord || wantsRecords
                 asked.client = "batches of \(client.principal.id)"
                 let id = BatchClient.newID()
                 running[id] = BatchAnswer(item, asked, writer, isAlone: window == 1)
@@ -206,7 +227,9 @@ public final class BatchRunner {
             end(answer.item, .failure(.quotaRanOut))
         } else {
             room = min(room + 1 / room, Double(Limits.batchAtOnceCount))
-            end(answer.item, .success(GatewayReply(body: body)))
+            var item = answer.item
+            (item.authorship, item.cachedCount) = (answer.authorship, answer.cachedCount)
+            end(item, .success(GatewayReply(body: body)))
         }
     }
 
@@ -217,6 +240,7 @@ public final class BatchRunner {
         case .success(let reply):
             backoff.reset()
             result = BatchResult(item.request, response: (reply.status, reply.text))
+            result.authorship = item.authorship
             // A server's batch keeps to OpenAI's format.
             if !client.settings.followsUpdates, let target = target(of: item),
                 case .success(let model) = models[target.model]

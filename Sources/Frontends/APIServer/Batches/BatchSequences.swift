@@ -39,6 +39,9 @@ struct BatchSequences {
     /// Whether the workers could use more requests.
     var hasRoom: Bool { feeds.allSatisfy { $0.hasRoom || $0.isEmpty } }
 
+    /// Runs the workers' closing checks, and returns whether they have ended.
+    func conclude() -> Bool { feeds.count { !$0.conclude(within: .zero) } == 0 }
+
     /// Cancels the unfinished requests, and returns them.
     mutating func close() -> [BatchItem] {
         feeds = []
@@ -81,12 +84,12 @@ struct BatchSequences {
     /// Waits up to the given time for tasks to finish, and returns the requests that they end.
     mutating func take(within time: Interval) -> [Ended] {
         feeds.flatMap { feed in
-            feed.next(within: time / feeds.count).compactMap { note($1, at: $0, feed.model) }
+            feed.next(within: time / feeds.count).compactMap { note($1, at: $0, feed) }
         }
     }
 
     private mutating func note(
-        _ output: Result<[Float], SequenceError>, at tag: Tag, _ model: OpenedSequenceModel
+        _ output: Result<[Float], SequenceError>, at tag: Tag, _ feed: SequenceFeed<Tag>
     ) -> Ended? {
         guard var entry = pending.removeValue(forKey: tag.attempt) else { return nil }
         switch output {
@@ -94,11 +97,12 @@ struct BatchSequences {
         case .success(let numbers): entry.outputs[tag.index] = numbers
         }
         entry.missingCount -= 1
+        entry.item.authorship.add(feed.authorship)
         guard entry.missingCount == 0 else {
             pending[tag.attempt] = entry
             return nil
         }
-        let reply = entry.call.reply(model, inputs: entry.inputs, outputs: entry.outputs)
+        let reply = entry.call.reply(feed.model, inputs: entry.inputs, outputs: entry.outputs)
         return (entry.item, .success(reply))
     }
 

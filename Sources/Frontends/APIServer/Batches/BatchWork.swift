@@ -2,6 +2,7 @@ import Chats
 import Gateway
 import JSON
 import Platform
+import Primitives
 import TaskRunning
 
 /// What one request of a batch asks for.
@@ -38,4 +39,7 @@ struct BatchItem {
     let request: BatchRequest
     /// The customer's quota that the current attempt holds.
     var meter: UsageMeter?
+    /// Who has computed its result, and how many of its prompts' tokens they had cached.
+    var authorship = Authorship()
+    var cachedCount = 0
 }

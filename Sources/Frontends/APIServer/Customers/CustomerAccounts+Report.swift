@@ -31,14 +31,17 @@ extension CustomerAccounts {
         {
             totals[row.key] = row.tokens
         }
+        let terms = terms()
         var sums: [UsageRow.Key: ServedTokens] = [:]
         for (var key, tokens) in totals {
-            key.serial = 0
+            // Batches have rows of their own only if they have a price of their own.
+            let hasBatchPrice = terms?.prices(on: key.day)[model: key.model]?.ofBatches != nil
+            key.serial = key.isOfBatch && hasBatchPrice ? UsageRow.Key.batchMark : 0
             sums[key, default: ServedTokens()] += tokens
         }
         let rows = sums.map(UsageRow.init).sorted {
-            ($0.key.day, $0.key.model, $0.key.isCanceled ? 1 : 0) < (
-                $1.key.day, $1.key.model, $1.key.isCanceled ? 1 : 0
+            ($0.key.day, $0.key.model, $0.key.serial, $0.key.isCanceled ? 1 : 0) < (
+                $1.key.day, $1.key.model, $1.key.serial, $1.key.isCanceled ? 1 : 0
             )
         }
         var line = JSONLine()
@@ -46,7 +49,6 @@ extension CustomerAccounts {
         line.add("customer", customer.name)
         line.add("month", String(days.lowerBound.description.dropLast(3)))
         line.add("quota", quota(of: customer))
-        let terms = terms()
         if let terms {
             line.add("currency", terms.currency)
             line.add("amount", raw: try terms.amount(for: rows).map(Figures.money) ?? "null")
@@ -70,6 +72,7 @@ extension CustomerAccounts {
         line.add("input", raw: Money.text(ofRate: price.input))
         line.add("cached_input", raw: Money.text(ofRate: price.cachedInput))
         line.add("output", raw: Money.text(ofRate: price.output))
+        if let batch = price.ofBatches { line.add("batch", json(batch)) }
         return line
     }
 
@@ -91,11 +94,12 @@ extension CustomerAccounts {
         line.add("day", row.key.day.description)
         line.add("model", row.key.model)
         line.add("canceled", row.key.isCanceled)
+        if row.key.isOfBatch { line.add("batch", true) }
         line.add("requests", row.tokens.requestCount)
         line.add("prompt_tokens", row.tokens.inputCount + row.tokens.cachedCount)
         line.add("cached_tokens", row.tokens.cachedCount)
         line.add("completion_tokens", row.tokens.outputCount)
-        if let price = terms?.prices(on: row.key.day)[model: row.key.model] {
+        if let price = terms?.prices(on: row.key.day)[usage: row.key] {
             line.add("price", json(price))
         }
         return line

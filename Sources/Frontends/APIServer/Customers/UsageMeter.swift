@@ -109,8 +109,10 @@ final class UsageMeter: RequestAccount {
         let held = close().reservation
         registry.journal.add(tokens, reaching: total) {
             guard let held else { return }
+            // A recalled response can be longer than the one that replaces it.
+            let billed = CustomerUsage(ServedTokens(counts: tokens.counts.map { max(0, $0) }))
             registry.state.withLock {
-                $0.quotas.release(held, charging: CustomerUsage(tokens), on: total.key.day)
+                $0.quotas.release(held, charging: billed, on: total.key.day)
             }
         }
     }

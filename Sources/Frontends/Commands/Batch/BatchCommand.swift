@@ -5,6 +5,7 @@ import JSON
 import MeshSession
 import Platform
 import Primitives
+import Tables
 import TaskRunning
 import TextInput
 import Trust
@@ -22,6 +23,7 @@ enum BatchCommand: Command {
                     .atOnce, .value("N"),
                     "number of concurrent requests (default: as many as the nodes can use)"),
                 .init(.model, .value("NAME"), "use this model for every request of its kind"),
+                .init(.record, .flag, "add a record to each response, for bored audit"),
                 .init(.twice, .flag, "the same as --check twice"),
             ], ServiceOptions.all.filter { $0.name != .model }, [.imageTokens]),
         notes: [
@@ -61,12 +63,16 @@ enum BatchCommand: Command {
         let client = try BatchClient(service, answering, for: .owner) {
             watch.reporter.note("(\($0))")
         }
-        let rest = try BatchRest(plan, output, answering) { name, isNeeded in
+        func recalled() throws -> Set<BatchDigest> {
+            try output.recalled(by: settings.convictions(besides: service.session.convictions))
+        }
+        var rest = try BatchRest(plan, output, answering) { name, isNeeded in
             try client.resolve(name) { stall in
                 if let stall, isDryRun || !isNeeded { throw stall }
                 try watch.check(stall: stall)
             }.get()
         }
+        rest.recall(try recalled())
         Console.note("(\(rest.summary))")
         guard !isDryRun else {
             for problem in plan.rejected.first { Console.note("\(problem)") }
@@ -77,10 +83,18 @@ enum BatchCommand: Command {
             Console.note("(\(counted(plan.rejected.count, "request")) will fail. \(problem))")
         }
         try output.keep(only: rest.kept)
-        let runner = try BatchRunner(plan, isDone: rest.isDone, models: rest.models, client)
-        (runner.atOnce, runner.recordsDisputes) = (atOnce, isTwice)
         try listed.begin(.batch, name: Files.name(of: settings.operands[0]), output: path)
-        return try watch.run(runner, into: output)
+        var isDone = rest.isDone
+        while true {
+            let runner = try BatchRunner(plan, isDone: isDone, models: rest.models, client)
+            (runner.atOnce, runner.recordsDisputes) = (atOnce, isTwice)
+            runner.wantsRecords = settings.flag(.record)
+            try watch.run(runner, into: output)
+            let count = try output.recall(try recalled())
+            guard count > 0 else { return watch.finish(runner) }
+            watch.reporter.note("(\(AuthorshipLog.notice(count: count)))")
+            isDone = plan.items.map { output.stored[$0.digest] != nil }
+        }
     }
 
     /// Shows the first request, or throws if the input has to be fixed before any is sent.

@@ -48,6 +48,13 @@ struct BatchRest {
         try compare(settings)
     }
 
+    /// Takes back stored results, because a node that computed them has been convicted.
+    mutating func recall(_ recalled: Set<BatchDigest>) {
+        guard case let count = kept.intersection(recalled).count, count > 0 else { return }
+        kept.subtract(recalled)
+        Console.note("(\(AuthorshipLog.notice(count: count)))")
+    }
+
     var isDone: [Bool] { plan.items.map { kept.contains($0.digest) } }
 
     var summary: String {

@@ -26,8 +26,7 @@ final class BatchWatch {
         }
     }
 
-    /// Runs the batch to its end, and returns the exit code.
-    func run(_ runner: BatchRunner, into output: BatchOutput) throws -> Int32 {
+    func run(_ runner: BatchRunner, into output: BatchOutput) throws {
         defer {
             reporter.clear()
             runner.close()
@@ -42,6 +41,10 @@ final class BatchWatch {
             reporter.show(progress.share, progress.words(at: SystemClock.now(), showsRate: false))
             for outcome in try runner.turn() { try output.add(outcome.result) }
         }
+    }
+
+    /// Sums up the batch, and returns the exit code.
+    func finish(_ runner: BatchRunner) -> Int32 {
         let failed = runner.failures.count
         for problem in runner.failures.first { reporter.note("\(problem)") }
         reporter.note(

@@ -5,6 +5,7 @@ import Runtime
 import Store
 import TaskRunning
 import Tasks
+import Trust
 import Workloads
 
 /// The model and the workers of `bored embed --output` and `bored rerank`. It contacts the mesh
@@ -41,6 +42,10 @@ final class SequenceClient {
     /// Leaves the mesh, if an embedding or reranking command has joined it. Its task pools must be
     /// closed first.
     func leave() { pools.leave() }
+
+    func convictions() throws -> Convictions {
+        try settings.convictions(besides: pools.convictions)
+    }
 
     /// Opens a task pool for an embedding or reranking command.
     ///

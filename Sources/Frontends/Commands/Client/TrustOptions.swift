@@ -47,6 +47,14 @@ extension Settings {
         return count.map(PrivateLayerCount.local) ?? .fitting
     }
 
+    /// The saved convictions, together with those of a running client, which may have failed to
+    /// save them.
+    func convictions(besides running: Convictions = Convictions()) throws -> Convictions {
+        var all = try dataDirectory().convictions()
+        all.merge(running)
+        return all
+    }
+
     /// Applies options such as `--check` and `--trust`, and the peer reputations stored in the data
     /// directory, to a client node's settings.
     func addTrust(to loop: inout NodeLoopSettings) throws {

@@ -18,7 +18,10 @@ enum FleetAdjustCommand: Command {
             .init(
                 .charge, .value("AMOUNT"), "raise a customer's invoice, or lower a member's payout"
             ),
-            .init(.reason, .value("TEXT"), "what the customer or owner reads"), .data, .config,
+            .init(.reason, .value("TEXT"), "what the customer or owner reads"),
+            .init(.release, .flag, "pay what is held of a convicted member's pay"),
+            .init(.forfeit, .flag, "keep what is held of it, and its pay for today"), .data,
+            .config,
             .json,
         ],
         notes: [
@@ -28,10 +31,15 @@ enum FleetAdjustCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let (credit, charge) = (settings.string(.credit), settings.string(.charge))
-        guard let typed = credit ?? charge, credit == nil || charge == nil else {
-            throw UsageError("bored fleet adjust needs either --credit or --charge.")
+        let actions = [OptionName.credit, .charge, .release, .forfeit].filter(settings.isSet)
+        guard actions.count == 1 else {
+            throw UsageError(
+                "bored fleet adjust needs either --credit or --charge, or else --release or --forfeit."
+            )
         }
+        guard actions[0] != .release, actions[0] != .forfeit else { return try decide(settings) }
+        let (credit, charge) = (settings.string(.credit), settings.string(.charge))
+        let typed = credit ?? charge ?? ""
         guard let micros = Figures.micros(of: String(typed.trimmingSpaces)),
             (1...PaymentTerms.priceLimit).contains(micros)
         else { throw UsageError("Give a positive amount such as 12.50, not '\(typed)'.") }
@@ -60,6 +68,46 @@ enum FleetAdjustCommand: Command {
                 "The next statement \(change > 0 ? "raises" : "lowers") the "
                 + "\(isCustomer ? "invoice" : "payout") of \(word) by "
                 + "\(Money.text(ofRate: micros)) \(books.terms.currency)."
+            Console.line(settings.wantsJSON ? line.text : sentence)
+        }
+        return 0
+    }
+
+    /// Ends the hold on a convicted member's pay.
+    private static func decide(_ settings: Settings) throws -> Int32 {
+        guard !settings.isSet(.reason) else {
+            throw UsageError("--reason goes with --credit or --charge.")
+        }
+        let (word, releases) = (
+            String(settings.operands[0].trimmingSpaces), settings.flag(.release)
+        )
+        try FleetKeyDirectory(settings).use { directory in
+            let now = WallTime.now().seconds
+            let roster = try directory.currentRoster(at: now)
+            let (books, all) = (
+                try directory.books(of: roster), try directory.heldMembers(of: roster)
+            )
+            let meant = (try? roster.ids(meantBy: word.lowercased(), at: now)) ?? []
+            let held = all.filter {
+                meant.contains($0) || word.count >= 8 && $0.description.hasPrefix(word.lowercased())
+            }
+            guard !held.isEmpty else {
+                throw CommandError("No pay of '\(word)' is held. bored fleet status says whose is.")
+            }
+            let micros = try held.reduce(0) {
+                try $0 + books.decide(on: $1, releases: releases, at: now)
+            }
+            var line = JSONLine()
+            line.add("party", "member")
+            line.add("amount", raw: Figures.money(releases ? Int128(micros) : 0))
+            let earlier =
+                micros == 0
+                ? ""
+                : ", including \(Money.text(ofRate: UInt64(micros))) \(books.terms.currency) from closed months"
+            let sentence =
+                releases
+                ? "The next statement pays \(word) in full\(earlier)."
+                : "\(word) is not paid for its work up to today\(earlier)."
             Console.line(settings.wantsJSON ? line.text : sentence)
         }
         return 0

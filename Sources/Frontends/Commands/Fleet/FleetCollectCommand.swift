@@ -35,6 +35,7 @@ enum FleetCollectCommand: Command {
                 on: &visit, into: books, signer: roster.signer,
                 today: CalendarDay(unixSeconds: SystemClock.wallSeconds()), isComplete: isComplete
             ) { Console.note("(Node \($0.short) sent forged vouchers.)") }
+            try directory.verifyAccusations(of: roster, settings)
             return collection.counts.forged == 0 && collection.collector.isDone ? 0 : 1
         }
     }

@@ -9,6 +9,7 @@ import Primitives
 import Runtime
 import Statements
 import Store
+import Trust
 import Wire
 
 /// `bored fleet export`: writes a member's vouchers and customer names to a file, for the fleet's
@@ -52,9 +53,13 @@ enum FleetExportCommand: Command {
         let usage =
             isGateway && (terms == nil || terms?.details != nil)
             ? UsagePage.pages(of: records.usage, seconds: now, fleet: fleet, gateway: member) : []
+        let convictions = try ledger.directory.change {
+            isGateway ? try $0.convictions().provable : []
+        }
         let count = try ExportFile.write(
             to: path, fleet: fleet, customers: customers, usage: usage,
-            policies: usage.isEmpty ? [] : history.all
+            policies: usage.isEmpty ? [] : history.all,
+            convictions: convictions.map { ConvictionReport($0, fleet: fleet, gateway: member) }
         ) {
             () throws(DataError) in try pages.next()
         }
@@ -90,9 +95,15 @@ enum FleetImportCommand: Command {
             }
             .filter { !$0.isSigned(byOneOf: revoked) }
             try directory.keep(policies, of: roster.fleet)
-            return try directory.books(of: roster)
-                .importFiles(
-                    settings.operands, on: CalendarDay(unixSeconds: SystemClock.wallSeconds()))
+            let imported = try directory.books(of: roster).importFiles(
+                settings.operands, on: CalendarDay(unixSeconds: SystemClock.wallSeconds()))
+            var convictions = try directory.convictions()
+            for report in imported.counts.convictions
+            where convictions.wantsProof(of: report, at: SystemClock.wallSeconds()) {
+                convictions.add(report)
+            }
+            try directory.keep(convictions)
+            return imported
         }
         var line = counts.json
         line.add("problems", problems)

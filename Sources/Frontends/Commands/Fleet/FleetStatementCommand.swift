@@ -33,7 +33,7 @@ enum FleetStatementCommand: Command {
         else { throw UsageError("bored fleet statement needs --month MONTH and --output DIR.") }
         let today = CalendarDay(unixSeconds: SystemClock.wallSeconds())
         let closes = month.days.upperBound < today && !settings.flag(.provisional)
-        let (totals, doubts) = try FleetKeyDirectory(settings).use { directory in
+        let (totals, doubts, held) = try FleetKeyDirectory(settings).use { directory in
             let roster = try directory.currentRoster(at: WallTime.now().seconds)
             let books = try directory.books(of: roster)
             var style = try directory.statementStyle(of: roster)
@@ -44,9 +44,20 @@ enum FleetStatementCommand: Command {
             let totals = try books.writeStatements(
                 for: month, closes: closes && doubts.isEmpty, to: output, signer: roster.signer,
                 style: style, on: today)
-            return (totals, doubts.map { sentence(for: $0, names: style.names) })
+            let held = try books.heldMembers(among: style.convicted)
+            return (
+                totals, doubts.map { sentence(for: $0, names: style.names) },
+                Set(
+                    held.map { id in
+                        style.names[id] ?? roster.members.first {
+                            $0.ids.contains(id) && !$0.name.isEmpty
+                        }?.name ?? id.short
+                    }
+                ).sorted()
+            )
         }
         Console.line(settings.wantsJSON ? json(totals, of: month).text : text(totals, of: month))
+        if !held.isEmpty { Console.note(heldPayNote(held)) }
         if let moved = totals.movedMonth {
             Console.note("(The final statement for \(moved) is now in \(output)/\(moved).)")
         }
@@ -109,7 +120,8 @@ enum FleetStatementCommand: Command {
             units     \(Figures.units(totals.milliunits))\
             \(totals.lateMilliunits > 0 ? ", of which \(late) from earlier months" : "")
             invoiced  \(money(totals.invoiced)) to \(counted(totals.customerCount, "customer"))
-            paid out  \(money(totals.paidOut)) to \(counted(totals.memberCount, "member"))
+            paid out  \(money(totals.paidOut)) to \(counted(totals.memberCount, "member"))\
+            \(totals.held > 0 ? "\nheld      " + money(totals.held) : "")
             margin    \(money(totals.margin))
             payable   \(money(totals.payable)) to owners, after balances and rounding
             """
@@ -128,6 +140,7 @@ enum FleetStatementCommand: Command {
         line.add("payable", raw: Figures.money(totals.payable))
         line.add("invoiced", raw: Figures.money(totals.invoiced))
         line.add("paid_out", raw: Figures.money(totals.paidOut))
+        line.add("held", raw: Figures.money(totals.held))
         line.add("margin", raw: Figures.money(totals.margin))
         line.add("customers", totals.customerCount)
         line.add("members", totals.memberCount)

@@ -7,6 +7,7 @@ import Policies
 import Presence
 import Primitives
 import Store
+import Trust
 import Wire
 
 /// Formats a fleet's status as a table and as JSON.
@@ -44,7 +45,25 @@ extension FleetStatus {
         }
         let ambiguous = ambiguousNames
         let table = columns([header] + rows.map { cells($0, ambiguous) })
-        return ([title, ""] + table + clones).joined(separator: "\n") + "\n"
+        return ([title, ""] + table + clones + rows.compactMap(convictionSentence)).joined(
+            separator: "\n") + "\n"
+    }
+
+    private func convictionSentence(_ row: Row) -> String? {
+        guard let found = conviction(of: row) else { return nil }
+        let (name, day) = (
+            TerminalText.shown(Self.label(row)), CalendarDay(unixSeconds: found.seconds)
+        )
+        guard found.status != .proven else { return "\(name) signed a wrong result on \(day)." }
+        return "A gateway says that \(name) signed a wrong result on \(day). To verify that, "
+            + (found.status == .accused
+                ? "pull the model, and run this again." : "run this while the gateway is online.")
+    }
+
+    /// Nil if nobody's pay is held.
+    var heldNote: String? {
+        let names = Set(rows.filter { held.contains($0.member) }.map(Self.label)).sorted()
+        return names.isEmpty ? nil : heldPayNote(names)
     }
 
     /// Names the nodes that may still admit a revoked member. Nil if there are none.
@@ -79,6 +98,7 @@ extension FleetStatus {
         } else if let seconds = row.sighting?.seconds {
             state = "seen \(durationText(seconds: Int(clamping: now - min(now, seconds)))) ago"
         }
+        if let found = conviction(of: row) { state += ", " + found.status.word }
         var policy = row.sighting.map { $0.policySequence == 0 ? "none" : "\($0.policySequence)" }
         if status?.followsPreviousRules == true { policy? += ", previous rules" }
         if let report = row.report, status == nil {
@@ -113,15 +133,22 @@ extension FleetStatus {
         if let estimate { line.add("onlineEstimate", estimate.value) }
         line.add("clonedNodes", clonedNodes.map(\.description))
         line.add("pendingOn", uninformed.compactMap(\.sighting?.node.description))
-        line.add("members", rows.map(Self.json))
+        line.add("members", rows.map(json))
         return line
     }
 
-    private static func json(_ row: Row) -> JSONLine {
+    private func json(_ row: Row) -> JSONLine {
         var line = JSONLine()
         line.add("name", row.name)
         line.add("member", row.member.description)
         line.add("online", row.report != nil)
+        if let found = conviction(of: row) {
+            var conviction = JSONLine()
+            conviction.add("status", found.status.word)
+            conviction.add("time", raw: "\(found.seconds)")
+            conviction.add("payHeld", held.contains(row.member))
+            line.add("conviction", conviction)
+        }
         guard let sighting = row.sighting else { return line }
         line.add("node", sighting.node.description)
         line.add("lastSeen", raw: "\(sighting.seconds)")
@@ -130,7 +157,7 @@ extension FleetStatus {
         guard let status = row.report?.status else { return line }
         line.add("previousRules", status.followsPreviousRules)
         line.add("presence", status.presence.word)
-        line.add("overrides", words(for: status.overrides))
+        line.add("overrides", Self.words(for: status.overrides))
         line.add(
             "models",
             status.models.map { model -> JSONLine in
@@ -140,7 +167,7 @@ extension FleetStatus {
                 object.add("layers", Array(model.layers.range))
                 return object
             })
-        line.add("units", raw: units(status))
+        line.add("units", raw: Self.units(status))
         line.add("tokens", raw: "\(status.tokenCount)")
         line.add("requests", raw: "\(status.requestCount)")
         line.add("failures", raw: "\(status.failureCount)")

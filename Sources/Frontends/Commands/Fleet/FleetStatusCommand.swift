@@ -19,7 +19,8 @@ enum FleetStatusCommand: Command {
         ] + Admission.ways,
         notes: [
             "Work and failures count from the start of each node. The command also hands the "
-                + "policy that is saved on this computer to the fleet.",
+                + "policy that is saved on this computer to the fleet, and exchanges convictions "
+                + "with the gateways.",
             "exit codes: 0 a node responded, 1 none did.",
         ])
 
@@ -44,29 +45,42 @@ enum FleetStatusCommand: Command {
                 || roster.members.count { !$0.isRevoked } > Limits.polledMemberCount
             var (findings, failure) = (Findings(), CommandError?.none)
             do {
-                findings = try wordingFleetErrors { try ask(access, samples: samples) }
+                findings = try wordingFleetErrors {
+                    try ask(access, roster.signer, samples: samples)
+                }
             } catch let error as CommandError { failure = error }
-            let status = FleetStatus(
+            try directory.verifyAccusations(of: roster, settings)
+            var status = FleetStatus(
                 roster, reports: findings.reports, earlier: directory.sightings(),
                 policy: DataDirectory.policy(of: roster.fleet, in: directory.path),
                 isSample: samples, estimate: findings.estimate, at: WallTime.now().seconds)
             do { try directory.keep(status.sightings) } catch {
                 Console.note("(Cannot remember when the nodes were last seen: \(error))")
             }
+            status.convicted = try directory.convictedMembers(of: roster)
+            status.held = try directory.heldMembers(of: roster)
             return (status, failure)
         }
         if settings.wantsJSON { Console.line(status.json.text) } else { Console.out(status.text) }
-        if let note = status.pendingNote, !settings.wantsJSON { Console.note(note) }
+        for case let note? in [status.pendingNote, status.heldNote] where !settings.wantsJSON {
+            Console.note(note)
+        }
         if let failure { throw CommandError(failure.description) }
         return 0
     }
 
     /// Connects to all of a fleet's nodes or to a sample, and collects their status reports.
-    private static func ask(_ access: FleetAccess, samples: Bool) throws -> Findings {
+    private static func ask(_ access: FleetAccess, _ signer: any FleetSigner, samples: Bool) throws
+        -> Findings
+    {
         let (settings, peers) = (access.settings, try access.peers())
         guard samples else {
             var visit = try access.visit(through: peers, isSurvey: true)
-            return Findings(reports: try visit.memberReports { try $0.survey() })
+            let reports = try visit.memberReports { visit in
+                try visit.survey()
+                try visit.exchangeVerdicts(signer: signer)
+            }
+            return Findings(reports: reports)
         }
         let timeout = try settings.seconds(.wait)
         var visit = FleetVisit(try SwarmHealth.start(settings), through: peers, timeout: timeout)
@@ -74,6 +88,7 @@ enum FleetStatusCommand: Command {
         let reports = try visit.memberReports { visit in
             let census = try SwarmHealth.sample(&visit.session, through: peers, settings)
             estimate = census.report(at: SystemClock.now())?.nodeCount
+            try visit.exchangeVerdicts(signer: signer)
         }
         return Findings(reports: reports, estimate: estimate)
     }

@@ -97,6 +97,7 @@ extension PolicyDraft {
     private static func text(_ price: PaymentDetails.Price) -> String {
         let amounts = [price.input, price.cachedInput, price.output].map(Money.text(ofRate:))
         return "input \(amounts[0]), cached \(amounts[1]), output \(amounts[2])"
+            + (price.ofBatches.map { "; in batches " + text($0) } ?? "")
     }
 
     private static func text(_ rate: PaymentTerms.Rate, of terms: PaymentTerms, on day: CalendarDay)

@@ -112,7 +112,10 @@ extension CommandSpecification {
         ],
         "rerank": [#"bored rerank marco --query "Evergreen trees" --file passages.txt --top 5"#],
         "key": ["bored key"],
-        "audit": ["bored audit evidence/5d41402a"],
+        "audit": [
+            "bored audit record.json", "bored audit results.jsonl requests.jsonl --sample 100",
+            "bored audit evidence/5d41402a",
+        ],
         "bench": ["bored bench qwen --threads 2"],
         "simulate": [
             "bored simulate --nodes 50 --seed 1 --minutes 1",

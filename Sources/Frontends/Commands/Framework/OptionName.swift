@@ -61,10 +61,12 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case explain
     case file
     case fleet
+    case firstDay = "first-day"
     case follow
     case `for`
     case force
     case foreignLoad = "foreign-load"
+    case forfeit
     case format
     case frequencyPenalty = "frequency-penalty"
     case group
@@ -93,6 +95,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case layers
     case learningRate = "learning-rate"
     case liars
+    case lies
     case like
     case line
     case lines
@@ -158,7 +161,9 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case rate
     case raw
     case reason
+    case record
     case region
+    case release
     case repetitionPenalty = "repetition-penalty"
     case replace
     case replaceKey = "replace-key"

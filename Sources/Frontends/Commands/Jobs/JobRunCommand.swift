@@ -86,8 +86,10 @@ enum JobRunCommand: Command {
         let job = try JobPlan(settings, output: path)
         try job.preview(settings)
         guard !settings.flag(.dryRun) else { return try rehearse(job, in: path, settings) }
+        let directory = try JobDirectory(path, for: job)
         var runner = try JobRunner(
-            job, in: try JobDirectory(path, for: job), wantsJSON: settings.wantsJSON)
+            job, in: directory, recalledCount: try directory.recall(by: settings.convictions()),
+            wantsJSON: settings.wantsJSON)
         guard !runner.isComplete else { return runner.finish() }
         var session = try ServiceOptions.session(settings)
         let pools = TaskPools(session)
@@ -108,7 +110,14 @@ enum JobRunCommand: Command {
         let patience: JobRun.Patience =
             settings.isSet(.wait) ? .never : listed.isDetached ? .always : .onceStarted
         do {
-            return try runner.run(on: pool, patience: patience, status: listed.status)
+            while true {
+                let ending = try runner.run(on: pool, patience: patience, status: listed.status)
+                let convictions = try settings.convictions(besides: pools.convictions)
+                let count = ending == .interrupted ? 0 : try directory.recall(by: convictions)
+                guard count > 0 else { return runner.finish(after: ending) }
+                runner = try JobRunner(
+                    job, in: directory, recalledCount: count, wantsJSON: settings.wantsJSON)
+            }
         } catch let error as JobError {
             throw CommandError(error, module: module, peers: peers)
         }

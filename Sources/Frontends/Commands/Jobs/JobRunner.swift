@@ -16,7 +16,8 @@ struct JobRunner {
     private var stall: String?
 
     /// Prepares to run a job, after finding out what earlier runs left in its output directory.
-    init(_ job: JobPlan, in directory: JobDirectory, wantsJSON: Bool) throws {
+    init(_ job: JobPlan, in directory: JobDirectory, recalledCount: Int, wantsJSON: Bool) throws {
+        if recalledCount > 0 { Console.note("(\(AuthorshipLog.notice(count: recalledCount)))") }
         var (map, resumedCount) = (JobMap(job.indexes), 0)
         if job.isSequence {
             // Only the latest state is needed, so the user may have deleted the earlier ones.
@@ -55,9 +56,9 @@ struct JobRunner {
 
     var isComplete: Bool { progress.doneCount == progress.taskCount }
 
-    /// Runs a job until no task is left, a signal arrives or it is canceled. Returns the exit code.
+    /// Runs a job until no task is left, a signal arrives or it is canceled.
     mutating func run(on pool: any TaskPool, patience: JobRun.Patience, status: JobStatusFile?)
-        throws -> Int32
+        throws -> JobRun.Ending
     {
         let signals = try SignalPipe()
         defer {
@@ -74,22 +75,20 @@ struct JobRunner {
             keys[index] = try job.keys(of: index, made: task).last
             return task
         }
-        let ending = try run.run(
+        return try run.run(
             on: pool, isInterrupted: { signals.take() != nil || status?.isCanceled == true }
         ) { event in try take(event, keys: &keys, status: status) }
-        if ending == .abandoned, !job.isSequence, progress.failedCount < progress.taskCount {
-            printer.reporter.note("(stopped early, because every task so far has failed)")
-        }
-        let code = finish()
-        guard ending == .interrupted else { return code }
-        printer.reporter.note("(interrupted; run the same command to resume)")
-        return 130
     }
 
     /// Prints a job's summary, and returns the exit code.
-    mutating func finish() -> Int32 {
+    mutating func finish(after ending: JobRun.Ending = .completed) -> Int32 {
+        if ending == .abandoned, !job.isSequence, progress.failedCount < progress.taskCount {
+            printer.reporter.note("(stopped early, because every task so far has failed)")
+        }
         printer.finish(progress, in: directory)
-        return progress.failedCount == 0 ? 0 : 1
+        guard ending == .interrupted else { return progress.failedCount == 0 ? 0 : 1 }
+        printer.reporter.note("(interrupted; run the same command to resume)")
+        return 130
     }
 
     /// - Parameter keys: Those of the tasks that are under way.
@@ -106,12 +105,12 @@ struct JobRunner {
             printer.reporter.show(
                 progress.share, stall == nil ? progress.words(at: now) : "waiting for a node")
             status?.update(progress, stall: stall) { map.fields }
-        case .succeeded(let index, let result, let worker):
+        case .succeeded(let index, let result, let worker, let authorship):
             try requireFiles(of: result, index: index)
             guard let key = keys.removeValue(forKey: index) else {
                 preconditionFailure("a task ends once")
             }
-            try directory.save(result, as: index, key: key)
+            try directory.save(result, as: index, key: key, from: authorship)
             progress.add(succeeded: true, at: SystemClock.now())
             map.finish(index, by: worker)
             printer.succeeded(index, result, on: worker)

@@ -132,13 +132,14 @@ enum EmbedCommand: Command {
         defer { reporter.clear() }
         try embedding.run(
             computesLocally: !settings.flag(.peersOnly), now: SystemClock.now,
-            openPool: client.openPool
+            openPool: client.openPool, convictions: client.convictions
         ) { phase in
             guard signals.take() == nil, !listed.isCanceled else {
                 throw CommandError("Interrupted. Run the same command to resume.", exitCode: 130)
             }
             switch phase {
             case .reading: break
+            case .recalled(let count): reporter.note("(\(AuthorshipLog.notice(count: count)))")
             case .computing(let progress):
                 listed.status?.update(progress)
                 reporter.show(

@@ -29,6 +29,7 @@ enum PromptCommand: Command {
                 .imageTokens,
                 .init(.raw, .flag, "continue TEXT verbatim, without the chat template"),
                 .likelihood,
+                .init(.record, .value("FILE"), "save a record of the response, for bored audit"),
                 .init(.chain, .flag, "show the chain of nodes, again after each failover"),
                 .init(.stats, .flag, "show the chain and the speed"),
                 .init(.pace, .value("MS"), "minimum time per token, to watch a failover"),
@@ -51,11 +52,16 @@ enum PromptCommand: Command {
 
     private static func respond(_ settings: Settings) throws -> Int32 {
         if let operand = settings.operands.first, try GuestBackend(settings) != nil {
+            guard !settings.isSet(.record) else {
+                throw UsageError("--record can't go through another user's server. Add --alone.")
+            }
             return try ChatCommand.run(settings, model: nil, message: try PromptText.read(operand))
         }
         var request = try settings.request(PromptText.prompt(settings), seed: settings.seed(.seed))
         request.likelihoodCount = try settings.likelihoodCount()
         _ = try settings.precision()
+        let recordPath = try RecordFile.path(settings)
+        request.wantsRecord = recordPath != nil
         let pace = Interval.milliseconds(try settings.integer(.pace, in: 0...5_000) ?? 0)
         let (peers, name) = try route(settings, needsVision: !request.images.isEmpty)
         if peers == nil, let name { try requireMemory(for: name, settings) }
@@ -66,11 +72,14 @@ enum PromptCommand: Command {
         defer { client.leave() }
         let printer = AnswerPrinter(settings, own: client.id)
         defer { printer.finishText() }
+        var record: String?
         let answer = try client.respond(to: request, pace: pace) { update in
+            if case .ended(_, let end) = update { record = end.record }
             if case .began(_, let beginning) = update { introduce(beginning.model, settings) }
             printer.show(update)
         }
         printer.finish(answer)
+        if let recordPath { try RecordFile.write(record, to: recordPath) }
         return answer.finish == .cancelled ? 130 : 0
     }
 

@@ -9,12 +9,14 @@ import HTTP
 import Identity
 import JSON
 import Membership
+import MeshNode
 import MeshSession
 import Platform
 import Policies
 import Primitives
 import Runtime
 import Store
+import Trust
 
 /// `bored serve`: runs the gateway, which exposes the mesh through standard LLM HTTP APIs.
 enum ServeCommand: Command {
@@ -76,6 +78,7 @@ enum ServeCommand: Command {
             listen: listen, service: try ServiceOptions.answering(settings, as: identity),
             customers: customers, data: data)
         gateway.service.runBatches(as: "serve \(listen)")
+        gateway.service.session.loop.node.trust.isServer = true
         gateway.access = AccessRules(
             hosts: settings.list(.host), origins: settings.list(.origin), key: key)
         gateway.isInstalled = data.path == Installation.path

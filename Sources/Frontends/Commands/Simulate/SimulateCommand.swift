@@ -33,7 +33,8 @@ enum SimulateCommand: Command {
             + SimulateHomeCommand.options + SimulateDayCommand.options + [.config, .json],
         notes: [
             "exit codes: 0 converged (with --like: responded), 2 did not, 3 wrong result.",
-            "With --cars: 2 if a request stalled, 3 if a car went beyond its owner's limits.",
+            "With --cars: 2 if a request stalled, 3 if a car went beyond its owner's limits or",
+            "an honest one was convicted.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -43,7 +44,8 @@ enum SimulateCommand: Command {
         if settings.string(.load) != nil, settings.string(.rush) == nil {
             throw UsageError("--load needs --cars or --rush.")
         }
-        for name in [OptionName.rate, .tokens, .outage] where settings.typedNames.contains(name) {
+        for name in [OptionName.rate, .tokens, .outage, .requests, .lies, .firstDay]
+        where settings.typedNames.contains(name) {
             throw UsageError("--\(name) needs --cars.")
         }
         if settings.string(.like) != nil { return try SimulateHomeCommand.run(settings) }

@@ -19,6 +19,12 @@ enum SimulateDayCommand {
             .tokens, .value("P+R"),
             "with --cars, the mean tokens of a prompt and of a response (default: 500+100)"),
         .init(.outage, .value("MINUTES"), "with --cars, cut the batch's gateway off at the start"),
+        .init(.requests, .value("N"), "with --cars, end the batch and the run after N requests"),
+        .init(
+            .lies, .value("PERCENT"),
+            "with --cars, the share of a batch's responses that a liar falsifies; it then leaves "
+                + "chats alone"),
+        .init(.firstDay, .flag, "with --cars, no car has passed a check yet"),
     ]
 
     private static var names: String {
@@ -34,7 +40,7 @@ enum SimulateDayCommand {
             throw UsageError("--cars takes hours such as 07:00-07:30 or 0-24, not '\(text)'.")
         }
         let used: [OptionName] =
-            options.map(\.name) + [.like, .nodes, .seed, .seeds, .config, .json]
+            options.map(\.name) + [.like, .liars, .nodes, .seed, .seeds, .config, .json]
         let unused = settings.typedNames.subtracting(used)
         if let option = settings.command.options.first(where: { unused.contains($0.name) }) {
             throw UsageError("--\(option.name) can't be combined with --cars.")
@@ -58,8 +64,11 @@ enum SimulateDayCommand {
                 Console.line(
                     "bored simulate --cars \(hours) --nodes \(count) --like \(name) "
                         + options.dropFirst().compactMap { option in
-                            settings.string(option.name).map { "--\(option.name) \($0) " }
-                        }.joined()
+                            option.name == .firstDay
+                                ? nil
+                                : settings.string(option.name).map { "--\(option.name) \($0) " }
+                        }.joined() + (day.isFirstDay ? "--first-day " : "")
+                        + (settings.string(.liars).map { "--liars \($0) " } ?? "")
                         + "--seed \(day.seed)")
             }
             let report = FleetDay(day).run { time in
@@ -67,6 +76,7 @@ enum SimulateDayCommand {
                 let (done, all) = (Int(time.seconds / 60), Int(day.length.seconds / 60))
                 Console.note("(Simulated \(done) of \(all) minutes.)")
             }
+            day.length = report.length
             if settings.wantsJSON {
                 Console.line(json(report, of: day).text)
             } else {
@@ -74,7 +84,7 @@ enum SimulateDayCommand {
                 if let caveat = caveat(about: report) { Console.note("(\(caveat))") }
             }
             if report.stalledCount > 0 { exitCode = max(exitCode, 2) }
-            if report.violationCount > 0 { exitCode = 3 }
+            if report.violationCount + report.falseConvictionCount > 0 { exitCode = 3 }
         }
         return exitCode
     }
@@ -84,6 +94,15 @@ enum SimulateDayCommand {
         if let rate = try settings.number(.rate, in: 1...2_000) {
             day.setSpeed(tokensPerSecond: rate)
         }
+        day.requestCount = try settings.integer(.requests, in: 1...10_000_000)
+        day.liarsPerMillion = 10_000 * (try settings.integer(.liars, in: 0...100) ?? 1)
+        day.liesPerMillion = try settings.number(.lies, in: 0...100).map { Int($0 * 10_000) }
+        day.isFirstDay = settings.flag(.firstDay)
+        guard day.requestCount == nil || day.hasBatch && day.model.shareCount == 1 else {
+            throw UsageError("--requests needs a model that one car holds, and no --load.")
+        }
+        // A batch that ends is measured from its start, just after the cars have joined.
+        if day.requestCount != nil { day.warmUp = .minutes(2) }
         day.outage = .minutes(try settings.integer(.outage, in: 0...1_440) ?? 0)
         // The cars need a while to learn how many requests make an hour.
         if day.outage > .zero { day.warmUp = .minutes(40) }
@@ -158,7 +177,19 @@ enum SimulateDayCommand {
                 + "\(decimal(report.wattHours.last ?? 0, 1)) Wh",
             "departures: \(report.departureCount); cars beyond an owner's limit: "
                 + "\(report.violationCount)",
-        ] + (day.hasBatch ? gateway : [])
+        ] + (day.hasBatch ? gateway : []) + (day.requestCount == nil ? [] : verdicts(report))
+    }
+
+    private static func verdicts(_ report: DayReport) -> [String] {
+        let batch = report.batch
+        let extra =
+            Double(batch.checkCount + batch.recalledCount) / Double(max(1, batch.deliveredCount))
+        return [
+            "the batch\(batch.isFinished ? "" : " so far"): \(counted(batch.deliveredCount, "response")), "
+                + "\(batch.wrongCount) of them falsified; checks and recalls add \(decimal(100 * extra, 1))%",
+            "convicted: \(report.convictedCount) of \(counted(report.liarCount, "liar")), and "
+                + "\(report.falseConvictionCount) honest cars; false accusations refuted: \(report.refutedCount)",
+        ]
     }
 
     private static func json(_ report: DayReport, of day: DaySettings) -> JSONLine {
@@ -176,6 +207,7 @@ enum SimulateDayCommand {
         line.add("deliveredShare", report.total.shareOfIdle(.delivered))
         line.add("parkedShare", report.total[.delivered] / report.total.parkedCount)
         line.add("finishedShare", report.finishedShare)
+        line.add("batchFinished", report.batch.isFinished)
         line.add("gatewaySeconds", report.gatewayTime.seconds)
         for (name, count) in [
             ("promptTokens", report.promptTokenCount),
@@ -186,6 +218,12 @@ enum SimulateDayCommand {
             ("promptsHung", report.stalledCount), ("departures", report.departureCount),
             ("limitsExceeded", report.violationCount), ("promptsRunning", report.runningCount),
             ("runningTokens", report.runningTokenCount),
+            ("batchDelivered", report.batch.deliveredCount),
+            ("batchWrong", report.batch.wrongCount),
+            ("batchChecks", report.batch.checkCount), ("batchRecalled", report.batch.recalledCount),
+            ("liars", report.liarCount), ("convictions", report.convictedCount),
+            ("falseConvictions", report.falseConvictionCount),
+            ("refutedAccusations", report.refutedCount),
         ] { line.add(name, count) }
         for (name, values) in [
             ("firstTokenSeconds", report.firstTokenTimes.map(\.seconds)),

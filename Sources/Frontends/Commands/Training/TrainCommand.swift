@@ -107,7 +107,21 @@ enum TrainCommand: Command {
         }
         let directory = try TrainingDirectory(output, for: job)
         var saved = try directory.savedState()
-        if saved == nil { directory.discardBest(unlessAt: settings.string(.adapter)) }
+        let authorship = AuthorshipLog(for: directory.path)
+        if saved == nil {
+            directory.discardBest(unlessAt: settings.string(.adapter))
+            authorship.remove()
+        }
+        func requireHonestWork() throws {
+            guard
+                try !authorship.recalled(by: settings.convictions(besides: pools.convictions))
+                    .isEmpty
+            else { return }
+            throw CommandError(
+                "A node has signed a wrong result, and its unchecked gradients are in this run. Train "
+                    + "again with another --output, and with --check twice if this recurs.")
+        }
+        try requireHonestWork()
         var run = TrainingRun(job, resuming: saved.take())
         try listed.begin(.training, name: job.manifest.name, output: output)
         var printer = TrainingPrinter(
@@ -119,9 +133,14 @@ enum TrainCommand: Command {
                 workers.close()
                 pools.leave()
             }
-            do { try follow(&run, on: workers, directory, listed, &printer) } catch let error
-                as TrainingError
-            {
+            workers.noteAuthorship = { origin in
+                // Nothing replaces a gradient, so each needs a key of its own.
+                try authorship.add([hexadecimal(SystemEntropy.bytes(8))], origin)
+            }
+            do {
+                try follow(&run, on: workers, directory, listed, &printer, requireHonestWork)
+                try requireHonestWork()
+            } catch let error as TrainingError {
                 throw CommandError(error, of: job, run.state, usedPeers: printer.hasUsedPeers)
             }
         }
@@ -148,7 +167,8 @@ enum TrainCommand: Command {
     /// Runs the remaining rounds and shows their progress, until a signal arrives.
     private static func follow(
         _ run: inout TrainingRun, on workers: TrainingWorkers, _ directory: TrainingDirectory,
-        _ listed: ListedRun, _ printer: inout TrainingPrinter
+        _ listed: ListedRun, _ printer: inout TrainingPrinter,
+        _ requireHonestWork: () throws -> Void
     ) throws {
         let signals = try SignalPipe()
         defer { printer.clear() }
@@ -162,8 +182,13 @@ enum TrainCommand: Command {
                 }
                 printer.show(state, isStalled: workers.isStalled)
             case .measuredHeldOutLoss: printer.measured(state)
-            case .stepped(let tasks, let workers): printer.stepped(state, tasks, workers: workers)
+            case .stepped(let tasks, let workers):
+                printer.stepped(state, tasks, workers: workers)
+                if state.step % 64 == 0 { try requireHonestWork() }
             }
+        }
+        while !workers.conclude(within: .milliseconds(100)) {
+            guard signals.take() == nil, !listed.isCanceled else { return }
         }
     }
 }

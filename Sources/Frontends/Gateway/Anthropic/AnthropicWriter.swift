@@ -84,7 +84,7 @@ struct AnthropicWriter: AnswerWriter {
         let last = Self.event("message_delta") { line in
             var delta = JSONLine()
             addStopReason(to: &delta)
-            line.markIfUnverified([end])
+            line.addVerification(of: [end])
             line.add("delta", delta)
             line.add("usage", usage)
         }
@@ -181,7 +181,7 @@ struct AnthropicWriter: AnswerWriter {
         line.add("model", model)
         line.add("content", content)
         addStopReason(to: &line)
-        line.markIfUnverified([end])
+        line.addVerification(of: [end])
         line.add("usage", usage)
         return line
     }

@@ -22,7 +22,7 @@ struct InfillWriter: AnswerWriter {
         case .text(let index, let text, _): answers[index].text += text
         case .ended(let index, let end):
             var line = selected(result(of: index, end))
-            line.markIfUnverified([end])
+            line.addVerification(of: [end])
             answers[index].result = line.text
             if isStream { return "data: \(line.text)\n\n" }
         case .failed(let error): return "data: \(OpenAI.body(of: error))\n\n"

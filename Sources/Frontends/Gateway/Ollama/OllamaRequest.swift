@@ -12,6 +12,7 @@ enum OllamaRequest {
         var request = try options.request(
             model: try modelName(fields), [prompt], drawnSeed: call.drawnSeed)
         request.keepSeconds = keepSeconds(fields)
+        request.wantsRecord = try fields.bool("record") ?? request.wantsRecord
         request.cutsLongChats = try fields.bool("truncate") ?? true
         // -1 means no limit, and -2 means until the context is full.
         if let count = try options.integer("num_predict", in: -2 ... .max), count > 0 {

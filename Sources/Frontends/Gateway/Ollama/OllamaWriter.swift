@@ -192,7 +192,7 @@ struct OllamaWriter: AnswerWriter {
         let prompt = max(1, Int(end.firstTokenMicroseconds) * 1_000 - load)
         let answer = max(1, Int(end.decodeMicroseconds) * 1_000)
         line.add("done_reason", end.isTruncated ? "length" : "stop")
-        line.markIfUnverified([end])
+        line.addVerification(of: [end])
         line.add("total_duration", load + prompt + answer)
         line.add("load_duration", load)
         line.add("prompt_eval_count", promptTokenCount)

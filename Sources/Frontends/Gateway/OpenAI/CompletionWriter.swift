@@ -50,7 +50,7 @@ struct CompletionWriter: AnswerWriter {
     mutating func write(_ event: AnswerEvent) -> String {
         switch event {
         case .began(let answer, let beginning):
-            body.model = beginning.model
+            (body.model, body.variant) = (beginning.model, beginning.variant)
             if answer % answersPerPrompt == 0 {
                 body.promptTokenCount += beginning.promptTokenCount
             }
@@ -80,7 +80,7 @@ struct CompletionWriter: AnswerWriter {
     mutating func finish() -> String {
         guard !isStream else { return body.end }
         var line = body.whole(answers.indices.map { choice($0, reason: reason(of: $0)) })
-        line.markIfUnverified(answers.map(\.end))
+        line.addVerification(of: answers.map(\.end))
         return line.text
     }
 
@@ -105,7 +105,7 @@ struct CompletionWriter: AnswerWriter {
             answers[answer].likelihoods.removeAll()
         }
         return body.chunk(choice(answer, reason: reason)) {
-            $0.markIfUnverified([answers[answer].end])
+            $0.addVerification(of: [answers[answer].end])
         }
     }
 

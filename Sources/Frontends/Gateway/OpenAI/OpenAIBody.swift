@@ -14,6 +14,8 @@ struct OpenAIBody: Sendable {
     let secondsSince1970: Int
     /// The model that generates the response. Nil until generation begins.
     var model: ModelTraits?
+    /// See `AnswerBeginning.variant`.
+    var variant = ""
     /// The name by which the client asked for the model.
     var requestedName = ""
     var promptTokenCount = 0
@@ -83,8 +85,9 @@ struct OpenAIBody: Sendable {
         line.add("object", object)
         line.add("created", secondsSince1970)
         line.add("model", model?.name ?? requestedName)
-        // The same digest and seed give the same output.
-        line.add("system_fingerprint", "fp_" + (model?.digest.prefix(16) ?? ""))
+        // The same fingerprint, request and seed give the same output.
+        let suffix = variant.isEmpty ? "" : "_" + variant
+        line.add("system_fingerprint", "fp_" + (model?.digest.prefix(16) ?? "") + suffix)
         return line
     }
 

@@ -77,7 +77,7 @@ struct OpenAIChatWriter: AnswerWriter {
     mutating func finish() -> String { isStream ? body.end : whole }
 
     private mutating func begin(_ answer: Int, _ beginning: AnswerBeginning) -> String {
-        body.model = beginning.model
+        (body.model, body.variant) = (beginning.model, beginning.variant)
         body.promptTokenCount = beginning.promptTokenCount
         answers[answer].reader = AnswerReader(chat, form, beginning)
         if answer == 0 { seed = beginning.seed }
@@ -153,7 +153,7 @@ struct OpenAIChatWriter: AnswerWriter {
         let end = answers[answer].end
         return chunk(answer, JSONLine(), reason: reason(of: answers[answer])) { line in
             if wasRepaired { line.add("mended", true) }
-            line.markIfUnverified([end])
+            line.addVerification(of: [end])
             if !computers.isEmpty { line.add("computed_by", computers) }
             if let drafts { line.add("speculation", drafts.object) }
         }
@@ -196,7 +196,7 @@ struct OpenAIChatWriter: AnswerWriter {
         var line = body.whole(choices)
         if let seed { line.add("seed", raw: "\(seed)") }
         if answers.contains(where: \.wasRepaired) { line.add("mended", true) }
-        line.markIfUnverified(answers.map(\.end))
+        line.addVerification(of: answers.map(\.end))
         return line.text
     }
 

@@ -302,7 +302,7 @@ struct ResponsesWriter: AnswerWriter {
         line.add("temperature", raw: JSONText.number(sampling.temperature))
         line.add("top_p", raw: JSONText.number(sampling.topP))
         line.add("usage", raw: usage?.text ?? "null")
-        line.markIfUnverified([end])
+        line.addVerification(of: [end])
         return line
     }
 

@@ -137,14 +137,14 @@ extension RequestFields {
         try OtherServersFields.refuse(in: self)
         let (overrides, format, cache) = (try samplingOverrides(), try activations(), try kvCache())
         let (seed, biases) = (try seed() ?? Self.readableSeed(drawnSeed), try logitBiases())
-        let budget = try reasoningBudget(for: prompts)
+        let (budget, wantsRecord) = (try reasoningBudget(for: prompts), try bool("record"))
         do throws(GenerationError) {
             let settings = try overrides.settings(
                 advised: SamplingOverrides(), biases: biases, seed: seed)
             var request = AnswerRequest(model: model, prompts: prompts, sampling: settings)
             request.overrides = overrides
             (request.activations, request.kvCache) = (format, cache)
-            request.reasoningTokenCount = budget
+            (request.reasoningTokenCount, request.wantsRecord) = (budget, wantsRecord ?? false)
             return request
         } catch {
             throw GatewayError(.invalidRequest, "\(error)")

@@ -42,6 +42,8 @@ public struct AnswerRequest: Hashable, Sendable {
     public var likelihoodCount: Int?
     /// Whether to report logprobs for the prompt too.
     public var wantsPromptLikelihoods = false
+    /// Whether each response comes with a record, by which anyone can check it.
+    public var wantsRecord = false
     public var form = ResponseFormat.text
     /// Whether an overlong chat drops its oldest messages instead of being rejected, and an
     /// overlong infill the text farthest from its gap.

@@ -1,3 +1,5 @@
+public import Primitives
+
 /// A progress event of a generation request, independent of the API that serializes it. A request
 /// can have several responses: `answer` numbers them from zero, with all responses to the first
 /// prompt first.
@@ -54,6 +56,9 @@ public struct AnswerBeginning: Hashable, Sendable {
     public var promptEnd: String
     /// Whether text around the gap of an infill was left out to fit the context.
     public var isShortened: Bool
+    /// Tells apart whatever else than the request and the model's digest has shaped the response.
+    /// Empty if there is nothing.
+    public var variant = ""
 
     public init(
         model: ModelTraits, promptTokenCount: Int, seed: UInt64, promptEnd: String = "",
@@ -98,6 +103,9 @@ public struct AnswerEnd: Hashable, Sendable {
     public var isUnverified: Bool
     /// Whether the response ended early because its nodes ran out of KV cache.
     public var isCutShort = false
+    public var authorship = Authorship()
+    /// The response's record as JSON, if the request asked for one.
+    public var record: String?
     var isInCall = false
 
     /// Whether the response ran out of tokens, or `AnswerReader` found that a stop string cut off a

@@ -13,12 +13,16 @@ package struct Constraints: Sendable {
     /// Encodes constraints, which is nothing if there are none. Returns nil if the grammar can't
     /// be encoded.
     package static func encode(stopStrings: [String], grammar: Grammar?) -> [UInt8]? {
-        guard !stopStrings.isEmpty || grammar != nil else { return [] }
+        let encoded = grammar == nil ? [] : grammar?.encoded
+        return encoded.map { encode(stopStrings: stopStrings, encodedGrammar: $0) }
+    }
+
+    package static func encode(stopStrings: [String], encodedGrammar: [UInt8]) -> [UInt8] {
+        guard !stopStrings.isEmpty || !encodedGrammar.isEmpty else { return [] }
         var writer = ByteWriter()
         writer.writeVarint(stopStrings.count)
         for text in stopStrings { writer.writeString(text) }
-        guard let grammar else { return writer.bytes }
-        return grammar.encoded.map { writer.bytes + $0 }
+        return writer.bytes + encodedGrammar
     }
 
     /// Takes over the token masks of an earlier response with the same grammar.

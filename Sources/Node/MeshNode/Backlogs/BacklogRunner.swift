@@ -120,6 +120,8 @@ struct BacklogRunner: Sendable {
             guard progress.isLast else { break }
             if progress.isFinished, runs[index].started.task.mayEnd(with: runs[index].tokens) {
                 finish(close(index), &tasks, at: now)
+            } else if progress.isUnsuitable {
+                tasks.end(close(index).started, tokens: nil, at: now)
             } else {
                 fail(close(index), &tasks, isAlone: isAlone, at: now)
             }

@@ -52,7 +52,33 @@ struct Stocktaking: Sendable {
         return due
     }
 
-    mutating func answered(by node: NodeID) { asked.update(node) { $0.unansweredSince = nil } }
+    /// Takes a peer's reply. Returns the deletions that await the peer, and whether its store has
+    /// changed.
+    ///
+    /// - Parameter speakers: The nodes that can be asked themselves, and of which hearsay counts
+    ///   only until they have answered.
+    mutating func take(_ inventories: [Inventory], from peer: NodeID, speakers: [NodeID])
+        -> (due: [Deletion], hasChanged: Bool)
+    {
+        asked.update(peer) { $0.unansweredSince = nil }
+        let before = table.inventories
+        var due: [Deletion] = []
+        for var inventory in inventories {
+            let isFirstHand = inventory.node == peer
+            guard
+                isFirstHand || !speakers.contains(inventory.node)
+                    || !before.contains(where: { $0.node == inventory.node })
+            else { continue }
+            if isFirstHand { inventory.seenAt = unixSeconds }
+            due += table.update(inventory, isFirstHand: isFirstHand)
+        }
+        let (old, new) = (before.first { $0.node == peer }, inventories.first)
+        return (
+            due,
+            old?.copies != new?.copies || old?.name != new?.name
+                || old?.wakeTarget != new?.wakeTarget
+        )
+    }
 
     /// Whether a node is yet to send its inventory, and still has time to.
     func isAwaited(_ node: NodeID, at now: Instant) -> Bool {
@@ -64,10 +90,51 @@ struct Stocktaking: Sendable {
         asked[node]?.unansweredSince.map { $0 + Self.answerTime <= now } ?? false
     }
 
-    mutating func isNewAsker(_ client: NodeID) -> Bool {
-        guard !askers.contains(client) else { return false }
-        askers = (askers + [client]).suffix(Limits.inventoryNodeCount)
-        return true
+    /// The inventories to send to a client, which asks the other running nodes itself. A node that
+    /// has just crashed still counts as running, so the first reply lists all.
+    mutating func reply(to client: NodeID, from inventories: [Inventory], running: [NodeID])
+        -> [Inventory]
+    {
+        let isFirst = !askers.contains(client)
+        if isFirst { askers = (askers + [client]).suffix(Limits.inventoryNodeCount) }
+        return inventories.filter {
+            isFirst || !running.contains($0.node) || table.awaitsDeletion(on: $0.node)
+        } + table.departed
+    }
+
+    /// The present contents of this node's store, and how to wake its computer.
+    func inventory(memoryMebibytes: some BinaryInteger) -> Inventory? {
+        guard var inventory = own else { return nil }
+        (inventory.takenAt, inventory.seenAt) = (unixSeconds, unixSeconds)
+        if let wakeTarget {
+            inventory.wakeTarget = wakeTarget
+            inventory.wakeMemoryMebibytes = UInt64(memoryMebibytes)
+        }
+        return inventory
+    }
+
+    /// What deletes a model on the computers that are not running now, departed ones included.
+    func deletions(of model: Digest, in inventories: [Inventory], except running: [NodeID])
+        -> [Deletion]
+    {
+        (inventories + table.departed).filter { !running.contains($0.node) }
+            .compactMap { $0.deletion(of: model) }
+    }
+
+    /// Forgets the nodes that will not return. Returns them, and whether the table needs saving.
+    mutating func review(
+        notesDepartures: Bool, isRunning: (NodeID) -> Bool, hasDeparted: (NodeID) -> Bool
+    ) -> (gone: [NodeID], hasChanged: Bool) {
+        let before = table.departed.map(\.copies)
+        var gone: [NodeID] = []
+        if notesDepartures {
+            gone = table.noteDepartures(own: own?.copies ?? []) { hasDeparted($0) }
+        }
+        if own != nil {
+            gone += table.review(
+                atUnixSeconds: unixSeconds, isRunning: isRunning, isRevoked: hasDeparted)
+        }
+        return (gone, !gone.isEmpty || table.departed.map(\.copies) != before)
     }
 
     mutating func takeSaveTurn(at now: Instant) -> Bool {

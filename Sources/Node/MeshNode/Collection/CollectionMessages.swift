@@ -29,18 +29,22 @@ public struct VoucherPosition: Hashable, Comparable, Sendable {
     }
 }
 
-/// A fleet's signature that lets one client read the vouchers of the fleet's nodes. It is
+/// A fleet's signature that lets one client read the fleet's vouchers and verdicts. It is
 /// useless to anyone else, because sessions authenticate the client's ID.
 public struct CollectionPermit: Hashable, Sendable {
     private static let purpose = Array("bored collect".utf8)
 
-    fileprivate let signature: FleetSignature
+    private let signature: FleetSignature
 
     public init(for collector: NodeID, fleet signer: any FleetSigner) {
         signature = signer.signForFleet(Self.purpose + collector.bytes)
     }
 
-    fileprivate init(_ signature: FleetSignature) { self.signature = signature }
+    init(from reader: inout ByteReader) throws(WireError) {
+        signature = try FleetSignature(from: &reader)
+    }
+
+    var encoded: [UInt8] { signature.encoded }
 
     func admits(_ collector: NodeID, under admission: FleetAdmission, suite: CryptoSuite) -> Bool {
         admission.trusts(signature)
@@ -62,10 +66,10 @@ public struct VoucherQuery: Hashable, Sendable {
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = ByteReader(bytes.dropFirst())
         position = try VoucherPosition(from: &reader)
-        permit = CollectionPermit(try FleetSignature(from: &reader))
+        permit = try CollectionPermit(from: &reader)
     }
 
-    public var encoded: [UInt8] { position.message(.askVouchers).bytes + permit.signature.encoded }
+    public var encoded: [UInt8] { position.message(.askVouchers).bytes + permit.encoded }
 }
 
 /// The message `vouchers`, in which a node sends part of its ledger to the fleet's administrator.

@@ -32,3 +32,11 @@ extension FailureDomain {
         }
     }
 }
+
+extension NodeState {
+    func differsOnlyInLoad(from old: NodeState) -> Bool {
+        var atOldLoad = self
+        (atOldLoad.activeRequestCount, atOldLoad.demands) = (old.activeRequestCount, old.demands)
+        return atOldLoad == old
+    }
+}

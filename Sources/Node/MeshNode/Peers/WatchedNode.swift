@@ -32,6 +32,21 @@ public struct WatchedNode: Sendable {
     }
 }
 
+extension OrderedTable<NodeID, WatchedNode> {
+    /// Starts the next query of some nodes, and stops watching all others.
+    mutating func renew(_ nodes: [(id: NodeID, heardAt: Instant?)], at now: Instant) {
+        precondition(nodes.count <= Limits.healthReachCount)
+        // Nodes that have gone are remembered, because some peer may still gossip their states.
+        let isFull = count > Limits.goneNodeCount
+        removeAll { id, node in !nodes.contains { $0.id == id } && (isFull || !node.isGone) }
+        for (id, heardAt) in nodes {
+            var node = self[id] ?? WatchedNode()
+            node.asked(heardAt: heardAt, at: now)
+            self[id] = node
+        }
+    }
+}
+
 extension Limits {
     /// An observer that has more entries than this forgets the nodes that have gone.
     static let goneNodeCount = 256

@@ -1,4 +1,6 @@
+internal import Accounting
 internal import Circle
+internal import Pipelines
 internal import Policies
 internal import Primitives
 internal import Wire
@@ -106,6 +108,21 @@ struct FleetDuties: Sendable {
                     entry.manifest.manifest.digest, name: entry.name, layers: entry.holding.layers)
             } + unknown.map { MemberStatus.Model($0, name: "", layers: LayerRange(0, 0)) }
         return status
+    }
+}
+
+extension Rollout {
+    /// The models of the current rules, and of the previous ones while any node follows those.
+    var servedModels: [Digest] {
+        (current.models + (percent < 100 ? previous.models : [])).map(\.digest)
+    }
+}
+
+extension MemberStatus {
+    mutating func add(work: AccountingCounters, stages: PipelineCounters) {
+        (milliunits, tokenCount) = (work.milliunits, work.tokens)
+        requestCount = stages.stagesOpened
+        failureCount = stages.stagesRefused + stages.stepsRefused + stages.stagesExpired
     }
 }
 

@@ -1,6 +1,7 @@
 internal import Identity
 internal import Placement
 package import Primitives
+internal import Tasks
 package import Trust
 internal import Wire
 
@@ -13,6 +14,8 @@ package struct TrustPolicy: Sendable {
     private let own: NodeID
     private let settings: TrustSettings
     private(set) var reputation: Reputation
+    private(set) var convictions = Convictions()
+    var isInFleet = false
     /// The randomness for choosing which requests are spot-checked and which nodes are preferred.
     /// It is secret, so that peers can't predict either.
     private var checkEntropy: EntropyStream
@@ -59,16 +62,61 @@ package struct TrustPolicy: Sendable {
         return peers.isEmpty ? [] : [.keepReputation(reputation)]
     }
 
+    /// What one of this node's own checks has found today.
+    func conviction(
+        of node: NodeID, _ member: NodeID?, _ evidence: [UInt8]?, as status: Conviction.Status
+    ) -> Conviction {
+        Conviction(
+            of: node, member: member, proof: evidence.map { Digest.of($0, for: .blob) },
+            status: status, at: calendarSeconds)
+    }
+
+    /// Adds a conviction, and bans its node if it is proven. Returns whether it was news.
+    mutating func add(_ conviction: Conviction) -> Bool {
+        guard convictions.add(conviction) else { return false }
+        if conviction.status == .proven {
+            let duration = convictions.banSeconds(for: conviction, isInFleet: isInFleet)
+            reputation.ban(conviction.node, for: duration, at: conviction.notedAt)
+        }
+        return true
+    }
+
+    /// Takes over what other processes have saved, and returns the convictions that were news.
+    mutating func merge(_ saved: SavedTrust) -> [Conviction] {
+        reputation.merge(saved.reputation)
+        reputation.liftBans(in: saved.acquittals)
+        return convictions.merge(saved.convictions)
+    }
+
+    /// Adds another gateway's passed checks. A convicted node has to earn this one's trust itself.
+    mutating func pool(_ counts: [PassedChecks]) {
+        for passed in counts where !convictions.has(.proven, passed.node, at: calendarSeconds) {
+            reputation.pool(passed, at: calendarSeconds)
+        }
+    }
+
+    /// Whether a proof against a node waits to be verified, so that all its work is checked.
+    func isAccused(_ peer: NodeID) -> Bool { convictions.has(.accused, peer, at: calendarSeconds) }
+
     /// Decides at random whether to verify a request on a second chain. The peer with the least
     /// established reputation sets the odds.
-    mutating func drawsCheck(of strangers: [NodeID]) -> Bool {
+    mutating func drawsCheck(of strangers: [NodeID], least: Int? = nil) -> Bool {
         guard settings.check == .spot || settings.check == .strangers else { return requiresCheck }
+        let least = least ?? settings.leastChecksPerMillion
         let chances = strangers.map {
             reputation.checksPerMillion(
-                of: $0, least: settings.leastChecksPerMillion, at: calendarSeconds)
+                of: $0, least: isAccused($0) ? 1_000_000 : least, at: calendarSeconds)
         }
         guard let chance = chances.max() else { return false }
         return Int(checkEntropy.nextUInt64() % 1_000_000) < chance
+    }
+
+    /// Decides at random whether an untrusted worker's result for a task has to be confirmed.
+    mutating func drawTaskCheck(of worker: NodeID) -> TaskCheck {
+        guard settings.check != .none else { return .none }
+        guard !requiresCheck else { return .required }
+        return drawsCheck(of: [worker], least: settings.leastTaskChecksPerMillion)
+            ? .ifPossible : .later(rank: checkEntropy.nextUInt64())
     }
 
     /// Filters the candidates for a request, restricts them to the layers they may run, and adjusts

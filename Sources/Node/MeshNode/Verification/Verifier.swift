@@ -1,7 +1,6 @@
 internal import Identity
 package import Pipelines
 package import Primitives
-internal import Tasks
 package import Trust
 
 /// Verifies this node's own requests by running replicas on disjoint chains, and attributes a wrong
@@ -24,7 +23,7 @@ package struct Verifier: Sendable {
         var cacheableCount = 0
     }
 
-    private(set) var policy: TrustPolicy
+    var policy: TrustPolicy
     /// The requests that are being verified on several chains, keyed by the request ID that the
     /// driver knows.
     var checks = OrderedTable<RequestID, CheckedRequest>()
@@ -86,11 +85,6 @@ package struct Verifier: Sendable {
     /// Decides at random whether to verify a request on a second chain, given the untrusted peers
     /// that run it.
     mutating func drawsCheck(of strangers: [NodeID]) -> Bool { policy.drawsCheck(of: strangers) }
-
-    /// Decides at random whether an untrusted worker's result for a task has to be confirmed.
-    mutating func drawTaskCheck(of worker: NodeID) -> TaskCheck {
-        policy.requiresCheck ? .required : policy.drawsCheck(of: [worker]) ? .ifPossible : .none
-    }
 
     /// Updates the reputation of workers after a task. The caller saves it.
     mutating func record(_ conduct: Reputation.Conduct, of workers: [NodeID]) {
@@ -368,7 +362,9 @@ extension Verifier {
         of lane: CheckedRequest.Lane, chain: [StageAssignment], in id: RequestID, at now: Instant
     ) -> [VerifierEvent] {
         let suspects = lane.strangers.map(\.peer)
-        let events = policy.record(suspects.count == 1 ? .lied : .doubted, of: suspects)
+        let events =
+            suspects.count == 1
+            ? [.convict(suspects[0], nil)] : policy.record(.doubted, of: suspects)
         guard let check = checks[id], check.hasAllSteps, !chain.isEmpty,
             attributions.count < Limits.inquestCount
         else { return events + [.cancel(lane.id)] }
@@ -393,7 +389,6 @@ extension Verifier {
             return [.cancel(id), .openRerun(replica: attributions[index].lane)]
         }
         guard let evidence = attributions.remove(at: index).evidence else { return [.cancel(id)] }
-        let penalty = policy.record(.lied, of: [evidence.record.id])
-        return [.cancel(id)] + penalty + [.keepEvidence(evidence)]
+        return [.cancel(id), .convict(evidence.record.id, evidence)]
     }
 }

@@ -10,7 +10,8 @@ package enum VerifierEvent: Sendable {
     /// a single request.
     case report(RequestID, RequestUpdate)
     case keepReputation(Reputation)
-    case keepEvidence(Evidence)
+    /// A wrong result was traced to a node, which may have signed it.
+    case convict(NodeID, Evidence?)
     /// Send the queued steps of a verified request on each chain that computes it.
     case sendSteps(RequestID)
     /// Open one more replica of a verified request, to break a tie between chains that disagree.

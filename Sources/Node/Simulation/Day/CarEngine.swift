@@ -102,7 +102,8 @@ final class CarEngine {
         if stage.run == nil {
             stage.run = day.gateway?.beginRun(of: order.ids)
             stage.response = DayGateway.response(to: order.ids, count: order.tokenLimit)
-            if world.random.chance(perMillion: world.nodes[index].liesPerMillion) {
+            let chance = day.settings.liesPerMillion ?? World.liesPerMillion
+            if day.liars.contains(index), world.random.chance(perMillion: chance) {
                 stage.response[order.tokenLimit - 1] = 0
             }
         }

@@ -55,9 +55,29 @@ public struct DayReport: Hashable, Sendable {
         }
     }
 
+    /// What has become of the batch's requests since it began, before the measured time.
+    public struct Batch: Hashable, Sendable {
+        /// The responses that stand, and how many of them are falsified.
+        public var deliveredCount = 0
+        public var wrongCount = 0
+        /// The responses that were computed for a check, and those that a conviction took back.
+        public var checkCount = 0
+        public var recalledCount = 0
+        public var isFinished = false
+    }
+
     public static let periodLength = Interval.minutes(5)
 
+    /// The measured time, which a batch that has ended cuts short.
+    public var length = Interval.zero
     public var periods: [Tally] = []
+    public var batch = Batch()
+    /// The liars, the liars and the honest cars that were convicted, and the false accusations that
+    /// the batch's gateway has refuted.
+    public var liarCount = 0
+    public var convictedCount = 0
+    public var falseConvictionCount = 0
+    public var refutedCount = 0
     /// The requests that ended in the measured time. Wrong ones are a liar's that no check caught,
     /// and refused ones never had a chain.
     public var completedCount = 0

@@ -47,7 +47,15 @@ public struct DaySettings: Sendable {
     /// For how long the gateway is cut off, from the start of the measured time.
     public var outage = Interval.zero
     public var liarsPerMillion = 10_000
-    /// The checks that each car has passed before: for a chat server in about a week, and for the
+    /// The share of its batch responses that a liar falsifies, if it leaves chats alone. Otherwise
+    /// it falsifies a tenth of them, and of its steps.
+    public var liesPerMillion: Int?
+    /// The requests of a batch that ends, and with it the run. A chat server then accuses honest
+    /// cars too.
+    public var requestCount: Int?
+    /// Whether no car has passed a check before.
+    public var isFirstDay = false
+    /// The checks that each car has otherwise passed: for a chat server in about a week, and for the
     /// batch's gateway, which has far more work for it, in a day.
     var passedCheckCounts = (chat: 25, batch: 50)
     /// Replaces the cars with a lab's computers: always idle, public, unpaid, and on equal links.

@@ -19,6 +19,8 @@ public final class FleetDay {
 
     private static let carsPerRelay = 50
     private static let carsPerChatServer = 100
+    /// The least measured time, in which accusations get around.
+    private static let leastSeconds = 30
     /// How long a departing car stays within reach of its network.
     private static let partingTime = Interval.seconds(10)
 
@@ -29,6 +31,9 @@ public final class FleetDay {
     let batchServers: Range<Int>
     let measuredFrom: Instant
     private(set) var indexOfID: [NodeID: Int] = [:]
+    private(set) var liars: Set<Int> = []
+    /// The cars that honest gateways have convicted.
+    var convicted: Set<Int> = []
     private var cars: [Car] = []
     private var engines: [CarEngine?]
     /// Nil unless there is a batch, and each car holds the whole model.
@@ -68,7 +73,8 @@ public final class FleetDay {
         world.configure = { [unowned self] in configure(&$0) }
         if !settings.isLab { world.pay(gateways: world.nodes[chatServers.lowerBound...]) }
         world.runStage = { [unowned self] in engines[$1]?.perform($0) }
-        world.watch = { [unowned self] effect, _ in
+        world.watch = { [unowned self] effect, index in
+            if case .keepConviction(let conviction, _) = effect { note(conviction, at: index) }
             if case .event(let event) = effect { follow(event) }
         }
         world.watchFinished = { [unowned self] id, _, isRight in end(id, isRight: isRight) }
@@ -81,6 +87,8 @@ public final class FleetDay {
             (node.generates, node.taskSlotCount) = (true, 1)
         }
         guard node.flags.contains(.transient) else { return }
+        node.trust.isServer = true
+        guard !settings.isFirstDay else { return }
         let counts = settings.passedCheckCounts
         for car in world.nodes[carIndices] {
             for _ in 0..<(startingIndex == gateway?.index ? counts.batch : counts.chat) {
@@ -94,13 +102,15 @@ public final class FleetDay {
         indexOfID[node.keys.id] = index
         node.disk.hasPiece = node.disk.hasPiece.map { _ in true }
         (node.memoryByteCount, node.isClient) = (0, index >= carIndices.upperBound)
+        node.driver.audit = { [unowned self] in isGuilty($1, by: $0) }
         guard carIndices.contains(index) else { return }
         cars.append(Car(settings, at: timeOfDay, random: &world.random))
         node.memoryByteCount =
             settings.model.size.byteCount / UInt64(settings.model.shareCount) + 1_000_000
         node.layerMicroseconds = Int(layerTime(rowCount: 1, on: index).microseconds)
         if cars.count * 1_000_000 <= settings.carCount * settings.liarsPerMillion {
-            node.liesPerMillion = World.liesPerMillion
+            liars.insert(index)
+            if settings.liesPerMillion == nil { node.liesPerMillion = World.liesPerMillion }
         }
     }
 
@@ -126,9 +136,14 @@ public final class FleetDay {
             }
             passSecond()
             sendRequests(after: .max)
-            guard second % period == 0 || second == count else { continue }
+            if second == 1, settings.requestCount != nil { accuseHonestCars() }
+            let isOver =
+                second == count || gateway?.isFinished == true && second >= Self.leastSeconds
+            guard second % period == 0 || isOver else { continue }
             report.periods.append(tally.closePeriod())
             progress(.seconds(second))
+            report.length = .seconds(second)
+            if isOver { break }
         }
         let spans = zip(carIndices.map(traffic), before)
         report.byteCounts = spans.map { $0.all - $1.all }.sorted()
@@ -137,6 +152,7 @@ public final class FleetDay {
         report.wattHours = cars.map(\.wattHours).sorted()
         report.violationCount = cars.count(where: \.hasViolated)
         summarizeRequests()
+        summarizeVerdicts()
         return report
     }
 
@@ -189,7 +205,7 @@ public final class FleetDay {
 
     private func tellCalendar(to index: Int) {
         world.nodes[index].machine?.node.setCalendar(
-            seconds: world.now.nanoseconds / 1_000_000_000, at: world.now, into: &world.outbox)
+            seconds: calendarSeconds, at: world.now, into: &world.outbox)
         world.performEffects(of: index)
     }
 

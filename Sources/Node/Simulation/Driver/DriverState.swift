@@ -24,6 +24,7 @@ package final class DriverState {
         package var policies: [SignedPolicy] = []
         package var seeds: [NodeRecord] = []
         package var backlogs: [UInt8] = []
+        package var evidence: [NodeID: [UInt8]] = [:]
     }
 
     /// How long a node may take to release layers that no longer fit.
@@ -31,6 +32,8 @@ package final class DriverState {
 
     package let store: any SimulatedStore
     package var saved = Saved()
+    /// Returns whether some evidence proves a node wrong, or nil if the computer can't tell.
+    package var audit: ([UInt8], NodeID) -> Bool? = { _, _ in nil }
     /// The layers that can run. They stay while others of their model are being loaded.
     package private(set) var loaded = OrderedTable<Digest, Load>()
     /// What other programs leave of the RAM, and what a GPU adds, as the node was last told.

@@ -6,6 +6,7 @@ package import Pipelines
 internal import Policies
 package import Primitives
 package import Tasks
+internal import Trust
 package import Wire
 
 /// Performs the effects of nodes in virtual time, for the simulator and for tests.
@@ -110,11 +111,30 @@ extension NodeDriver {
         case .group(.help(_, let link)):
             answer { $0.helpPrepared(link: link.number, port: nil, at: $1, into: &$2) }
         case .group(.lead), .group(.stopHelping): break
+        case .keepConviction(let conviction, let evidence):
+            keep(conviction, evidence: evidence, on: computer)
+        case .readProof(let request):
+            let proof = state.saved.evidence[request.node] ?? []
+            let part = Array(proof.dropFirst(request.offset).prefix(Limits.proofPartByteCount))
+            answer { $0.proofRead(request, byteCount: proof.count, bytes: part, at: $1, into: &$2) }
         // No simulated restart reads these.
-        case .keepReputation, .keepEvidence, .keepTaskEvidence, .keepCertificate, .keepRevocations,
-            .keepMembers, .blocks(.fetched), .event:
+        case .keepReputation, .keepCertificate, .keepRevocations, .keepMembers, .blocks(.fetched),
+            .event:
             break
         }
+    }
+
+    private func keep(_ conviction: Conviction, evidence: [UInt8]?, on computer: Computer) {
+        guard let evidence else { return }
+        var verdict = conviction
+        if conviction.status == .accused {
+            guard let isGuilty = state(of: computer).audit(evidence, conviction.node) else {
+                return
+            }
+            verdict.status = isGuilty ? .proven : .refuted
+            call(computer) { node, now, _ in node.add(verdict, at: now) }
+        }
+        if verdict.status == .proven { state(of: computer).saved.evidence[verdict.node] = evidence }
     }
 
     private func add(_ signed: SignedManifest, on computer: Computer) {

@@ -68,10 +68,10 @@ extension BacklogJob {
             let task = try? GenerationTask(decoding: open.description.parameters)
         else { return }
         take(ticket, from: worker.id, at: now)
-        guard case .finished(let tokens, _, let receipt) = result.outcome else {
+        guard case .finished(let tokens, let cachedCount, let receipt) = result.outcome else {
             tasks[ticket]?.quitters.append(worker.id)
             noteGivingUp(of: index, at: now)
-            return review(ticket, at: now)
+            return review(ticket, at: now, &out)
         }
         guard task.mayEnd(with: tokens), tokens.allSatisfy({ $0 < terms.vocabularySize }),
             receipt.result == Blob(GenerationTask.result(of: tokens).encoded).reference,
@@ -79,7 +79,7 @@ extension BacklogJob {
         else {
             out.emit(.misbehaved(worker.id))
             expel(worker.id, at: now, &out)
-            return review(ticket, at: now)
+            return review(ticket, at: now, &out)
         }
         workers[index].giveUpCount = 0
         if let work = task.work(of: result.outcome, with: terms.model) {
@@ -93,14 +93,14 @@ extension BacklogJob {
             check: new.ballot.votes.isEmpty ? check() : .none
         )
         new.ballot.hasReferee = hasReferee(for: new)
-        new.responses.append((receipt.result, tokens))
+        new.responses.append((receipt.result, tokens, min(cachedCount, task.prompt.count - 1)))
         new.hint = []
         tasks[ticket] = new
         voted.insert(ticket)
         for liar in new.ballot.judge(TaskBundle(new.description, inputs: []), &out) {
             expel(liar, at: now, &out)
         }
-        review(ticket, at: now)
+        review(ticket, at: now, &out)
     }
 
     /// Stops using a worker for a while if it keeps giving up, as it would on its other tasks.
@@ -120,36 +120,41 @@ extension BacklogJob {
     }
 
     /// Ends a task that is decided or hopeless, and otherwise makes sure that a worker gets it.
-    private mutating func review(_ ticket: UInt64, at now: Instant) {
+    private mutating func review(_ ticket: UInt64, at now: Instant, _ out: inout TaskOutput) {
         guard let task = tasks[ticket] else { return }
         if task.ballot.winner != nil || task.ballot.votes.count >= TaskSettings.voteCount {
-            return end(ticket, at: now)
+            return end(ticket, at: now, &out)
         }
         guard task.holders.isEmpty else { return }
         guard task.quitters.count < TaskSettings.giveUpCount else {
-            return endWithoutWorker(ticket, at: now)
+            return endWithoutWorker(ticket, at: now, &out)
         }
         tasks[ticket]?.isUrgent = true
         enqueue(ticket)
     }
 
     /// Ends a task that no further worker can run. Its check is skipped if that is optional.
-    mutating func endWithoutWorker(_ ticket: UInt64, at now: Instant) {
+    mutating func endWithoutWorker(_ ticket: UInt64, at now: Instant, _ out: inout TaskOutput) {
         tasks[ticket]?.ballot.waiveCheck()
-        end(ticket, at: now)
+        end(ticket, at: now, &out)
     }
 
-    private mutating func end(_ ticket: UInt64, at now: Instant) {
+    private mutating func end(_ ticket: UInt64, at now: Instant, _ out: inout TaskOutput) {
         guard let task = tasks[ticket] else { return }
+        defer { remove(ticket, at: now) }
+        let (bundle, winner) = (TaskBundle(task.description, inputs: []), task.ballot.winner)
+        task.ballot.reportDeadlock(over: bundle, &out)
+        guard !closingTickets.contains(ticket) else { return }
         var response: GenerationOutcome.Response?
-        if let vote = task.ballot.votes.first(where: { $0.receipt.result == task.ballot.winner }),
-            let tokens = task.responses.first(where: { $0.result == vote.receipt.result })?.tokens
-        {
+        if let (_, tokens, cachedCount) = task.responses.first(where: { $0.result == winner }) {
+            let votes = task.ballot.votes.filter { $0.receipt.result == winner }
             response = .init(
-                tokens: tokens, worker: vote.worker.id, isConfirmed: task.ballot.confirmed != nil)
+                tokens: tokens, cachedCount: cachedCount,
+                signers: votes.map { ($0.worker.record, $0.receipt) },
+                isConfirmed: task.ballot.confirmed != nil)
+            samples.note(bundle, task.ballot)
         }
         outcomes.append(GenerationOutcome(ticket: ticket, response: response))
-        remove(ticket, at: now)
     }
 
     /// Removes a dishonest worker from the job, together with its results that are still open.
@@ -160,10 +165,15 @@ extension BacklogJob {
         reclaim(workers[index].tickets, from: worker, at: now)
         orphans = orphans.filter { $0.value != worker }
         _ = workers[index].take(inventory: [])
+        samples.forget(worker)
+        for ticket in closingTickets.sorted()
+        where tasks[ticket]?.ballot.votes.first?.worker.id == worker {
+            remove(ticket, at: now)
+        }
         for ticket in voted.sorted()
         where tasks[ticket]?.ballot.votes.contains(where: { $0.worker.id == worker }) == true {
             tasks[ticket]?.ballot.removeVote(of: worker)
-            review(ticket, at: now)
+            review(ticket, at: now, &out)
         }
     }
 }

@@ -16,7 +16,8 @@ extension BacklogJob {
         passedAt = now
         for index in workers.indices { checkTimeouts(of: index, at: now) }
         if orphansEnd <= now { closeOrphans() }
-        assign(at: now)
+        dropStrandedChecks(at: now, &out)
+        assign(at: now, &out)
         if queuedCount == 0, now.since(submittedAt) >= BacklogSettings.dryTime {
             feedIdleWorkers(at: now, &out)
         }
@@ -57,14 +58,14 @@ extension BacklogJob {
     // MARK: queued tasks
 
     /// Hands out the queued tasks in rounds, starting with the workers that would run out first.
-    private mutating func assign(at now: Instant) {
+    private mutating func assign(at now: Instant, _ out: inout TaskOutput) {
         guard queuedCount > 0 else {
             (queue, retries) = ([], [])
             return
         }
         var order = workers.indices.filter { workers[$0].isWorking }
             .map { (load: workers[$0].load, index: $0) }.sorted { $0 < $1 }.map(\.index)
-        assignRetries(among: order, at: now)
+        assignRetries(among: order, at: now, &out)
         var place = 0
         while !order.isEmpty, let ticket = queue.first {
             guard tasks[ticket]?.isQueued == true else {
@@ -83,7 +84,9 @@ extension BacklogJob {
     }
 
     /// Hands out checks and lost tasks. They don't wait for room, as there are few of them.
-    private mutating func assignRetries(among order: [Int], at now: Instant) {
+    private mutating func assignRetries(
+        among order: [Int], at now: Instant, _ out: inout TaskOutput
+    ) {
         var free = order.filter { workers[$0].takesRetry }
         let isSearching = workers.contains { $0.state == .asked }
         var (place, stranded) = (0, [UInt64]())
@@ -102,7 +105,7 @@ extension BacklogJob {
             } else if isSearching || order.contains(where: isEligible) {
                 stranded.append(ticket)
             } else {
-                endWithoutWorker(ticket, at: now)
+                endWithoutWorker(ticket, at: now, &out)
             }
         }
         retries.insert(contentsOf: stranded, at: retries.startIndex)
@@ -198,7 +201,9 @@ extension BacklogJob {
     /// all are running.
     mutating func withdraw(at now: Instant) -> UInt64? {
         let isStranded = !hasWorkers
-        func isFree(_ ticket: UInt64) -> Bool { isStranded || !voted.contains(ticket) }
+        func isFree(_ ticket: UInt64) -> Bool {
+            !voted.contains(ticket) || isStranded && !closingTickets.contains(ticket)
+        }
         func isQueued(_ ticket: UInt64) -> Bool {
             tasks[ticket]?.isQueued == true && isFree(ticket)
         }

@@ -1,4 +1,4 @@
-internal import Identity
+public import Identity
 public import Primitives
 internal import Wire
 
@@ -21,9 +21,14 @@ public struct GenerationOutcome: Sendable {
     public struct Response: Sendable {
         /// The tokens, including a stop token.
         public let tokens: [Int]
-        public let worker: NodeID
+        /// The number of the prompt's tokens that came from the worker's prefix cache.
+        public let cachedCount: Int
+        /// The workers that have signed these tokens, the first to do so first.
+        public let signers: [(record: NodeRecord, receipt: TaskReceipt)]
         /// Whether the worker is trusted, or another has computed the same tokens.
         public let isConfirmed: Bool
+
+        public var worker: NodeID { signers[0].record.id }
     }
 
     public let ticket: UInt64
@@ -45,7 +50,7 @@ struct BacklogJob: Sendable {
         var hint: [Int] = []
         var ballot = Ballot()
         /// The tokens behind the ballot's votes.
-        var responses: [(result: BlobReference, tokens: [Int])] = []
+        var responses: [(result: BlobReference, tokens: [Int], cachedCount: Int)] = []
         /// The workers that have the task in their backlogs.
         var holders: [NodeID] = []
         var quitters: [NodeID] = []
@@ -66,6 +71,10 @@ struct BacklogJob: Sendable {
     var queuedCount = 0
     /// The open tasks that have votes.
     var voted: Set<UInt64> = []
+    var samples = ClosingChecks()
+    /// The open tasks that are closing checks, and when the job gives up on them.
+    var closingTickets: Set<UInt64> = []
+    var closingEnd = Instant.never
     /// The tickets that an earlier process has left with the workers, until when they are kept.
     var orphans: [UInt64: NodeID] = [:]
     var orphansEnd = Instant.never
@@ -106,13 +115,7 @@ struct BacklogJob: Sendable {
     /// recognize one that an earlier process has given them.
     mutating func submit(_ task: GenerationTask, at now: Instant) -> UInt64 {
         let description = GenerationTask.description(of: task.encoded, model: terms.model)
-        var ticket = Digest.of(terms.secret.bytes + description.id.bytes, for: .token).raw.first
-        // Another request may be the same.
-        while tasks[ticket] != nil || outcomes.contains(where: { $0.ticket == ticket }) {
-            ticket &+= 1
-        }
-        tasks[ticket] = OpenTask(description: description, prefixKey: task.prefixKey)
-        byteCount += description.parameters.count
+        let ticket = add(description, prefixKey: task.prefixKey)
         submittedAt = now
         if let index = orphans.removeValue(forKey: ticket).flatMap({ indexOfWorker[$0] }) {
             workers[index].orphanCount -= 1
@@ -125,6 +128,17 @@ struct BacklogJob: Sendable {
         return ticket
     }
 
+    mutating func add(_ description: TaskDescription, prefixKey: UInt64?) -> UInt64 {
+        var ticket = Digest.of(terms.secret.bytes + description.id.bytes, for: .token).raw.first
+        // Another request may be the same.
+        while tasks[ticket] != nil || outcomes.contains(where: { $0.ticket == ticket }) {
+            ticket &+= 1
+        }
+        tasks[ticket] = OpenTask(description: description, prefixKey: prefixKey)
+        byteCount += description.parameters.count
+        return ticket
+    }
+
     /// Forgets a task, and has its workers forget it.
     mutating func remove(_ ticket: UInt64, at now: Instant) {
         guard let task = tasks[ticket] else { return }
@@ -132,6 +146,7 @@ struct BacklogJob: Sendable {
         dequeue(ticket)
         tasks[ticket] = nil
         voted.remove(ticket)
+        closingTickets.remove(ticket)
         byteCount -= task.description.parameters.count
         schedulePass(at: now)
     }
@@ -182,6 +197,9 @@ struct BacklogJob: Sendable {
     /// Whether a node is unknown, or may have returned. Those with tasks are asked regardless.
     func mayAsk(_ node: NodeID, at now: Instant) -> Bool {
         guard let index = indexOfWorker[node] else { return true }
+        guard workers[index].state != .banned else {
+            return now.since(workers[index].stateSince) >= TaskSettings.expulsionTime
+        }
         return workers[index].isAway && workers[index].hasFillDue(at: now)
     }
 
@@ -199,6 +217,9 @@ struct BacklogJob: Sendable {
             }
         }
         guard let index = indexOfWorker[profile.id] else { return }
+        if workers[index].state == .banned {
+            workers[index] = BacklogHolder(profile, backlog: workers[index].backlog, at: now)
+        }
         workers[index].profile = profile
         sendFill(to: index, at: now, &out)
     }

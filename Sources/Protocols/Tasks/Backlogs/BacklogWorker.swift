@@ -40,7 +40,6 @@ public struct BacklogWorker: Sendable {
 
     init(keys: NodeKeys) { self.keys = keys }
 
-    public var isEmpty: Bool { backlogs.isEmpty }
     /// The number of tasks and results in all backlogs.
     public var taskCount: Int { backlogs.reduce(0) { $0 + $1.tasks.count } }
     var nextDeadline: Instant { backlogs.reduce(savesAt) { min($0, $1.leaseEnd) } }

@@ -90,7 +90,7 @@ public struct GenerationTask: Hashable, Sendable {
         }
     }
 
-    static func description(of parameters: [UInt8], model: Digest) -> TaskDescription {
+    public static func description(of parameters: [UInt8], model: Digest) -> TaskDescription {
         TaskDescription(
             program: TaskProgram(kind: kind, digest: model), parameters: parameters, inputs: [])
     }
