@@ -87,7 +87,7 @@ class Site:
     def audit(self, lines: list[JSON], *words: str | Path, auditor: str = "") -> tuple[int, JSON]:
         path = self.work / "audited"
         path.write_text("".join(json.dumps(line) + "\n" for line in lines))
-        done = attempt(*shlex.split(auditor) or [self.bored], "audit", path, *words, "--sample",
+        done = attempt(*shlex.split(auditor) or [str(self.bored)], "audit", path, *words, "--sample",
                        "all", "--json", "--data", self.work / "auditor")
         expect(done.returncode in (0, 2), f"the audit has failed: {done.stderr}")
         return done.returncode, last_json(done.stdout)
@@ -215,10 +215,10 @@ def check_alterations(site: Site) -> None:
         found = site.audit([record | change])[1]["checked"][0]
         expect("firstWrongToken" in found, f"{change} changes no token: {found}")
     # So do the nodes' receipts, for what they cover.
-    for name, change in (("choices", {"seed": "1"}), ("choices", {"tokens": [1]}),
-                         ("failover", {"kv_cache": "q8"})):
-        found = site.audit([site.records[name] | change])[1]["checked"][0]
-        expect("signature of node" in str(found["faults"]), f"a receipt covers {change}: {found}")
+    for name, field, value in (("choices", "seed", "1"), ("choices", "tokens", [1]),
+                               ("failover", "kv_cache", "q8")):
+        found = site.audit([site.records[name] | {field: value}])[1]["checked"][0]
+        expect("signature of node" in str(found["faults"]), f"no receipt covers {field}: {found}")
     print(f"{len(checked) + len(copies)} altered records: all refused")
 
 

@@ -14,7 +14,7 @@ import Testing
 struct JobProcessTests {
     /// A guest that copies its input and appends its last argument. Its first argument makes it
     /// fail always (`fail`) or for odd indexes (`odd`), or loop forever from index 2 on (`loop`).
-    private static let echo = Result {
+    static let echo = Result {
         try Guests.compile(
             """
             #include <string.h>

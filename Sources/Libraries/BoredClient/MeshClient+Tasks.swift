@@ -31,7 +31,7 @@ extension MeshClient {
 
     /// Runs a job's program for each index, on the nodes whose owners allow it with `--jobs`.
     /// Throws `CancellationError` if the task is canceled, and `BoredError` if no node takes the
-    /// job or its first tasks all fail.
+    /// job, its first tasks all fail, or a node whose outputs went unchecked has been convicted.
     ///
     /// - Parameter onOutput: receives the tasks' outputs in any order, one at a time, on a thread
     ///   of the job. No more tasks are handed out while it runs.
@@ -54,8 +54,14 @@ extension MeshClient {
             defer { pool.close() }
             var run = JobRun(task, indexes: indexes, isSequence: false)
             let ending: JobRun.Ending
+            var unchecked: [(index: Int, origin: Authorship)] = []
             do {
                 ending = try run.run(on: pool, isInterrupted: isCanceled) { event in
+                    if case .succeeded(let index, _, _, let origin) = event,
+                        !origin.unchecked.isEmpty
+                    {
+                        unchecked.append((index, origin))
+                    }
                     if let output = MeshJob.TaskOutput(event) { onOutput(output) }
                 }
             } catch let error as JobError {
@@ -63,6 +69,11 @@ extension MeshClient {
             }
             if ending == .abandoned {
                 throw BoredError(.other, "Every task of the job so far has failed.")
+            }
+            let recalled = unchecked.filter { pool.recalls($0.origin) }.map(\.index).sorted()
+            guard recalled.isEmpty else {
+                throw BoredError(
+                    .other, "A node has signed a wrong result. Run its tasks again: \(recalled)")
             }
         }
     }
@@ -108,7 +119,7 @@ extension MeshJob.TaskOutput {
     fileprivate init?(_ event: JobRun.Event) {
         switch event {
         case .started, .waiting, .stalled: return nil
-        case .succeeded(let index, let result, _):
+        case .succeeded(let index, let result, _, _):
             self.init(index: index, result: .success(Array(result.output)))
             for entry in result.files.entries where !entry.isDirectory {
                 files[entry.path] = Array(entry.bytes)
