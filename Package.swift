@@ -259,7 +259,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Pipelines", "Tasks", "Tensors",
                 "Tokenizers", "Grammars", "Images", "Transformers", "Vision", "Platform", "Store",
-                "ImageDecoding", "TextGeneration", "TextInput", "Chats",
+                "ImageDecoding", "TextGeneration", "TextInput", "Chats", "Tables",
             ]),
         module(
             "Client/Generating",
@@ -486,7 +486,7 @@ let package = Package(
                 "Primitives", "Identity", "JSON", "Policies", "MeshNode", "Chats", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "MeshSession", "Tasks",
                 "Workloads", "TextGeneration", "Generating", "TaskRunning", "Gateway", "APIServer",
-                "TestProcesses",
+                "TestProcesses", "Trust",
             ]),
         tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
         tests(

@@ -50,6 +50,11 @@ BODIES: dict[str, JSON] = {
         {"type": "function", "function": {"name": "weather", "parameters": SCHEMA}}]},
     "choices": {"n": 2, "temperature": 1.2, "frequency_penalty": 0.3, "stop": "e "},
 }
+OTHER_REQUESTS: list[JSON] = [
+    {"logit_bias": {"5": 1}}, {"stop": None}, {"top_k": 7}, {"kv_cache": "q8"}, {"n": 3},
+    {"seed": 8}, {"max_tokens": 1}, {"model": "smolvlm"}, {"model": "0" * 64}, BODIES["grammar"],
+    {"messages": [{"role": "user", "content": "What is a mesh"}]},
+]
 
 
 class Site:
@@ -137,23 +142,41 @@ def post(path: str, body: JSON) -> str:
 
 def check_apis(site: Site) -> None:
     """Each response is audited as a client would have saved it, streamed or not."""
-    log, saved = site.work / "server.log", site.work / "response"
-    with log.open("w") as file, running(*site.command("serve", "--peer", PEER), stdout=file,
-                                        stderr=file):
+    log = site.work / "server.log"
+    with log.open("w") as file, running(*site.command("serve", "--alone"), stdout=file, stderr=file):
         until("the server", lambda: "listening" in log.read_text())
-        short = {"options": {"num_predict": 20}}
-        for path, body in {
-            "/v1/chat/completions": {"messages": CHAT, "max_tokens": 20, **BODIES["tools"]},
-            "/v1/completions": {"prompt": "A mesh is", "max_tokens": 20, "n": 2},
-            "/v1/responses": {"input": "What is a mesh?", "max_output_tokens": 20},
-            "/v1/messages": {"messages": CHAT, "max_tokens": 20},
-            "/api/chat": {"messages": CHAT, **short},
-            "/api/generate": {"prompt": "What is a mesh?", **short},
-        }.items():
+        asked = site.work / "request"
+        for path, body in requests_of_each_api():
             expect("records" not in post(path, body), f"{path} has records that nobody asked for")
             for is_streamed in (False, True):
-                saved.write_text(post(path, body | {"record": True, "stream": is_streamed}))
-                output_of(site.bored, "audit", saved, "--data", site.work / "auditor")
+                fields = {"model": "boredling", **body, "record": True, "stream": is_streamed}
+                asked.write_text(json.dumps(fields, indent=1))
+                response = post(path, fields)
+                forged = re.sub(r'("(?:content|text|response|delta|arguments)":")(?=[^"])',
+                                r"\1Buy now", response, count=1)
+                for text, code in ((response, 0), (forged, 2)):
+                    for request in ([asked], [])[: 1 if code and "tools" in body else 2]:
+                        done = attempt(site.bored, "audit", "-", *request, "--data",
+                                       site.work / "auditor", text=text)
+                        expect(done.returncode == code,
+                               f"{path}, {request}: {done.stdout}{done.stderr}{text}")
+
+
+def requests_of_each_api() -> list[tuple[str, JSON]]:
+    short = {"options": {"num_predict": 20}}
+    picture = base64.b64encode((VISION / "pictures/tall.png").read_bytes()).decode()
+    return [
+        ("/v1/chat/completions", {"messages": CHAT, **BODIES["tools"]}),
+        ("/v1/chat/completions", {"messages": CHAT, "max_tokens": 9, "n": 2, "seed": 3}),
+        ("/v1/completions", {"prompt": ["A mesh is", "A car"], "max_tokens": 20, "n": 2,
+                             "echo": True, "logprobs": 1, "stop": "."}),
+        ("/v1/completions", {"prompt": [40, 50, 60], "max_tokens": 5, "echo": True}),
+        ("/v1/responses", {"input": "What is a mesh?", "max_output_tokens": 20}),
+        ("/v1/messages", {"messages": CHAT, "max_tokens": 20}),
+        ("/api/chat", {"messages": CHAT, **short}),
+        ("/api/generate", {"prompt": "What is a mesh?", **short}),
+        ("/api/generate", {"model": "smolvlm", "prompt": "What?", "images": [picture], **short}),
+    ]
 
 
 def check_batch(site: Site) -> None:
@@ -173,8 +196,18 @@ def check_batch(site: Site) -> None:
     billed["response"]["body"]["usage"]["completion_tokens"] += 1
     swapped["custom_id"] = "choices"
     del bare["response"]["body"]["records"]
-    for line in (text, billed, swapped, bare):
+    emptied, called = copy.deepcopy(results["grammar"]), copy.deepcopy(results["tools"])
+    emptied["response"]["body"]["choices"][0]["message"]["content"] = "{"
+    message = called["response"]["body"]["choices"][0]["message"]
+    message["tool_calls"][0]["function"]["arguments"] = "{}"
+    for line in (text, billed, bare, emptied):
+        expect(site.audit([results["tools"], line])[0] == 2, f"it accepts {line}")
+    for line in (text, billed, bare, emptied, swapped, called):
         expect(site.audit([results["tools"], line], requests)[0] == 2, f"it accepts {line}")
+    asked = json.loads(requests.read_text().splitlines()[-1])
+    for change in OTHER_REQUESTS:
+        requests.write_text(json.dumps([asked | {"body": asked["body"] | change}]))
+        expect(site.audit([results["choices"]], requests)[0] == 2, f"it answers {change} too")
 
 
 def altered(value: Any) -> Iterator[Any]:
@@ -222,6 +255,28 @@ def check_alterations(site: Site) -> None:
     print(f"{len(checked) + len(copies)} altered records: all refused")
 
 
+def check_lying_worker(site: Site) -> None:
+    """An audit of a batch convicts the worker that has signed wrong tokens."""
+    requests, output = site.work / "in", site.work / "spoiled"
+    requests.write_text("".join(json.dumps({
+        "custom_id": str(number), "method": "POST", "url": "/v1/completions",
+        "body": {"model": "boredling", "prompt": f"{number} cars", "max_tokens": 20},
+    }) + "\n" for number in range(20)))
+    batch = site.command("batch", requests, "--output", output, "--record", "--peer", PEER)
+    for piece in (site.work / "1/models/pieces").iterdir():
+        if piece.stat().st_size > 300_000:
+            with piece.open("r+b") as file:
+                file.seek(200_000)
+                file.write(b"\x00\x38" * 2_000)
+    output_of(*batch)
+    done = attempt(*site.command("audit", output, requests))
+    expect(done.returncode == 2 and "is banned" in done.stderr, done.stdout + done.stderr)
+    site.start_node(5)
+    output_of(*batch)
+    output_of(*site.command("audit", output, requests))
+    print("a worker's wrong records: it is convicted, and the batch replaces them")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("bored", type=lambda path: Path(path).resolve())
@@ -232,8 +287,8 @@ def main() -> None:
         site = Site(arguments.bored, work, cleanup)
         record_alone(site)
         record_failover(site)
-        site.start_node(1)
         check_apis(site)
+        site.start_node(1)
         check_batch(site)
         records = list(site.records.values())
         if arguments.keep:
@@ -247,6 +302,7 @@ def main() -> None:
             site.expect_right(records, auditor=auditor)
         print(f"right: {', '.join(site.records)}, every API, and the stored records")
         check_alterations(site)
+        check_lying_worker(site)
 
 
 if __name__ == "__main__":

@@ -152,7 +152,7 @@ def check_batch(fleet: Fleet, client: openai.OpenAI, count: int) -> None:
 
 def check_second_gateway(fleet: Fleet, client: openai.OpenAI, earlier: str) -> None:
     """Its finished batch lists the car's results, and the car gets no new work."""
-    recalled = last_json(fleet.run("second", "audit", "--json"))["recalled"]
+    recalled = last_json(fleet.run("second", "audit", "--list", "--json"))["recalled"]
     expect([(each["batch"], each["customer"], each["node"][:8]) for each in recalled] == [
         (earlier, "acme", fleet.cars[3].id)], f"the operator's list: {recalled}")
     shown = client.batches.retrieve(earlier).to_dict().get("recalled")
@@ -194,7 +194,7 @@ def main(bored: str) -> None:
             first, second = fleet.customer("first"), fleet.customer("second")
             earlier = start_batch(second, 200)
             results(second, earlier)
-            check_batch(fleet, first, 800)
+            check_batch(fleet, first, 2_000)
             check_second_gateway(fleet, second, earlier)
             until("the car's repair", lambda: " damaged " in fleet.cars[3].log)
             check_held_pay(fleet)

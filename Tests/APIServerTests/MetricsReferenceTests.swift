@@ -12,6 +12,7 @@ import Primitives
 import Runtime
 import Sensors
 import Testing
+import Trust
 
 /// Keeps docs/reference/metrics.md in step with the metrics that the program exports.
 struct MetricsReferenceTests {
@@ -43,6 +44,7 @@ struct MetricsReferenceTests {
         text.add(HealthReport())
         text.add(MemberStatus())
         text.add(CuratedCounters())
+        text.add(Convictions())
         var energy = EnergyCounters()
         (energy.positions, energy.millijoules) = (1, 1)
         text.add(energy, price: 1)

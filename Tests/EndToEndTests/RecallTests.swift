@@ -11,7 +11,10 @@ import Testing
     private let mesh: ProcessMesh
     private var output: String { mesh.clientData + "/out" }
 
-    init() throws { mesh = try ProcessMesh(named: "recall") }
+    init() throws {
+        mesh = try ProcessMesh(named: "recall")
+        _ = try DataDirectory(mesh.clientData)
+    }
 
     /// Starts two workers, and returns the options to use them unchecked.
     private func startWorkers(_ options: [String] = []) throws -> [String] {

@@ -59,6 +59,15 @@ struct ConvictionTests {
         #expect(known.wantsProof(of: next, at: 2 * Self.hour))
     }
 
+    @Test func `no damaged byte of the file goes unnoticed`() {
+        let bytes = table(conviction(.proven)).encoded
+        for index in bytes.indices {
+            var damaged = bytes
+            damaged[index] ^= 1
+            #expect((try? Convictions(decoding: damaged)) == nil)
+        }
+    }
+
     @Test func `a flood of accusations does not displace a proof, in any order of merging`() throws
     {
         let proven = table(conviction(.proven))

@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Statements
 import Store
+import Trust
 import Wire
 
 /// The file that is written last, and marks a directory as a complete `FleetBackup`.
@@ -49,6 +50,7 @@ enum BackupManifest {
         return switch name {
         case "fleet/roster": (try? DataDirectory.roster(in: folder)) != nil
         case "fleet/owners": (try? Ownership(decoding: bytes())) != nil
+        case "convictions": (try? Convictions(decoding: bytes())) != nil
         case "policy": (try? SignedPolicy(decoding: bytes())) != nil
         default: !name.hasSuffix(".db") || Database.isIntact(path)
         }

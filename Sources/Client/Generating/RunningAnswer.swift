@@ -98,12 +98,7 @@ final class RunningAnswer: @unchecked Sendable {
     func isCaching(upTo count: Int) -> Bool { !hasEnded && generation.isCaching(upTo: count) }
 
     var promptReports: [TokenReport] {
-        let first = generation.answer.promptIDs.prefix(1).map { id in
-            TokenReport(
-                chosen: .init(
-                    bytes: model.tokenizer.bytes(of: id, skipSpecial: false), logProbability: nil),
-                best: [])
-        }
+        let first = generation.answer.promptIDs.prefix(1).map { TokenReport(of: $0, model) }
         return first + generation.promptLikelihoods.map { TokenReport($0, model) }
     }
 
@@ -115,6 +110,12 @@ final class RunningAnswer: @unchecked Sendable {
 }
 
 extension TokenReport {
+    /// A token whose logprob is not known.
+    init(of id: Int, _ model: TextModel) {
+        let bytes = model.tokenizer.bytes(of: id, skipSpecial: false)
+        self.init(chosen: .init(bytes: bytes, logProbability: nil), best: [])
+    }
+
     init(_ likelihood: LogProbabilities, _ model: TextModel) {
         func candidate(_ entry: LogProbabilities.Entry) -> Candidate {
             Candidate(

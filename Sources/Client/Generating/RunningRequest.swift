@@ -216,7 +216,7 @@ final class RunningRequest: @unchecked Sendable {
     }
 
     /// Emits a response's last event, with its finish reason and token counts.
-    func reportEnd(of index: Int, _ answer: Answer, issuer: NodeKeys) {
+    func reportEnd(of index: Int, _ answer: Answer, issuer: NodeKeys?) {
         if let trace {
             var named = answer
             named.names = names
@@ -238,7 +238,7 @@ final class RunningRequest: @unchecked Sendable {
             reasoningTokenCount: wantsText ? answers[index].reasoningTokenCount : 0)
         (end.isCutShort, end.authorship) = (answer.isCutShort, answer.authorship)
         end.authorship.add(answers[index].workerAuthorship)
-        if asked.wantsRecord, wantsText {
+        if asked.wantsRecord, wantsText, let issuer {
             end.record = answers[index].record(of: answer).json(signedBy: issuer)
         }
         emit(.ended(answer: index, end))

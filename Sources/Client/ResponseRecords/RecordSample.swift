@@ -1,14 +1,17 @@
+import Glibc
 public import JSON
 import Platform
 import Primitives
+import Tables
 import TextInput
 
-/// Records drawn at random from a file: one JSON document, JSON lines, or a saved stream of events.
+/// Records drawn at random from a file: JSON documents or lines, or one saved stream of events.
 public struct RecordSample {
     public struct Entry {
         public let response: RecordedResponse
-        /// The number of its line, unless the file is one document.
-        public let line: Int?
+        /// The place of the record among the response's.
+        public let choice: Int
+        public let line: Int
         public let customID: JSONValue?
     }
 
@@ -16,76 +19,94 @@ public struct RecordSample {
     public private(set) var recordCount = 0
     /// The number of the responses without a record, and the line of the first.
     public private(set) var unrecorded = (count: 0, firstLine: 0)
+    /// The `custom_id`s of all of a batch's results.
+    public private(set) var customIDs: Set<JSONValue> = []
+    private let size: Int
+    private var random = SeededRandom(seed: SystemEntropy.seed())
 
     /// Reads a file once, and keeps only the sample in memory. The seller can't foresee it.
-    public init(from path: String, count: Int) throws {
-        var random = SeededRandom(seed: SystemEntropy.seed())
-        try Self.forEachDocument(in: path) { value, line, isEvent in
-            switch RecordedResponse.contents(of: value) {
-            case .other: break
-            // Only a stream's last events have records.
-            case .unrecorded where isEvent || value["done"]?.bool == false: break
-            case .unrecorded:
-                unrecorded = (
-                    unrecorded.count + 1, unrecorded.count == 0 ? line ?? 1 : unrecorded.firstLine
-                )
-            case .responses(let responses):
-                for response in responses {
-                    let entry = Entry(response: response, line: line, customID: value["custom_id"])
-                    recordCount += 1
-                    if entries.count < count {
-                        entries.append(entry)
-                    } else if case let place = random.below(recordCount), place < count {
-                        entries[place] = entry
-                    }
+    ///
+    /// - Parameter name: What to call the file in errors.
+    public init(from path: String, named name: String, count: Int) throws {
+        size = count
+        var events = try Self.framedEvents(in: path, named: name)
+        if events.isEmpty {
+            var hints = TableReader.Hints(format: .json)
+            hints.rowByteLimit = Limits.tableLineByteCount
+            hints.parse = { bytes throws(JSONError) in
+                try JSONValue(parsing: bytes, refusesRepeatedNames: true)
+            }
+            var table = try TableReader(path: path, hints: hints)
+            while let row = try table.next() {
+                let value: JSONValue
+                do { value = try row.value.get() } catch {
+                    throw DataError("\(row.place) of \(name): \(error.cause) \(error.remedy)")
+                }
+                if events.isEmpty, !RecordedResponse.isEvent(value) {
+                    add(RecordedResponse([value]), line: row.line, customID: value["custom_id"])
+                } else {
+                    try Self.append(value, to: &events)
                 }
             }
         }
-        entries.sort { $0.line ?? 0 < $1.line ?? 0 }
+        if !events.isEmpty { add(RecordedResponse(events), line: 1, customID: nil) }
+        entries.sort { ($0.line, $0.choice) < ($1.line, $1.choice) }
     }
 
-    /// The request of each entry, from a batch's input or a file with one request. Nil where the
-    /// file has none.
-    public func requests(in path: String) throws -> [JSONValue?] {
-        let wanted = Set(entries.map(\.customID))
-        var bodies: [JSONValue?: JSONValue] = [:]
-        try Self.forEachDocument(in: path) { value, _, _ in
-            if wanted.contains(value["custom_id"]) {
-                bodies[value["custom_id"]] = value["body"] ?? value
+    private mutating func add(_ response: RecordedResponse, line: Int, customID: JSONValue?) {
+        if let customID { customIDs.insert(customID) }
+        if response.lacksRecords {
+            unrecorded = (unrecorded.count + 1, unrecorded.count == 0 ? line : unrecorded.firstLine)
+        }
+        for choice in response.records.indices {
+            let entry = Entry(response: response, choice: choice, line: line, customID: customID)
+            recordCount += 1
+            if entries.count < size {
+                entries.append(entry)
+            } else if case let place = random.below(recordCount), place < size {
+                entries[place] = entry
             }
         }
-        return entries.map { bodies[$0.customID] }
     }
 
-    private static func forEachDocument(
-        in path: String, _ body: (JSONValue, _ line: Int?, _ isEvent: Bool) -> Void
-    ) throws {
+    /// The data of a file of server-sent events, or nothing if it is another file.
+    private static func framedEvents(in path: String, named name: String) throws -> [JSONValue] {
+        let start = (try? File(path, O_RDONLY).read(at: 0, count: 64)) ?? []
+        let text = start.drop { $0 <= 0x20 || $0 >= 0x80 }.filter { $0 != 0 }
+        guard ["data:", "event:", ":"].contains(where: { text.starts(with: $0.utf8) }) else {
+            return []
+        }
         var lines = try FileLines(path: path)
-        // The lines of a document that has been laid out over several.
-        var (document, hasLines) = ([UInt8](), false)
+        var events: [JSONValue] = []
         while let line = try lines.next() {
-            let isEvent = line.bytes.starts(with: "data:".utf8)
-            let bytes = isEvent ? Array(line.bytes.dropFirst(5)) : line.bytes
-            if document.isEmpty,
-                let value = try? JSONValue(parsing: bytes, refusesRepeatedNames: true)
-            {
-                body(value, line.number, isEvent)
-                hasLines = true
-            } else if isEvent || line.bytes.allSatisfy({ $0 <= 0x20 })
-                || ["event:", ":"].contains(where: { line.bytes.starts(with: $0.utf8) })
-            {
-                continue
-            } else if hasLines || document.count + bytes.count > Limits.responseRecordByteCount {
-                throw DataError(
-                    "Line \(line.number) of \(path) is not valid JSON. Copy the file again.")
-            } else {
-                document += bytes + [0x0A]
+            guard let event = event(in: line.bytes) else { continue }
+            guard let value = try? JSONValue(parsing: event, refusesRepeatedNames: true) else {
+                throw DataError("Line \(line.number) of \(name) is not valid JSON. Copy it again.")
             }
+            try append(value, to: &events)
         }
-        guard !document.isEmpty else { return }
-        do { body(try JSONValue(parsing: document, refusesRepeatedNames: true), nil, false) } catch
-        {
-            throw DataError("\(path) is neither evidence nor JSON with records: \(error)")
+        return events
+    }
+
+    /// The JSON in a line of server-sent events.
+    private static func event(in line: [UInt8]) -> [UInt8]? {
+        let data = line.dropFirst(5).drop { $0 == 0x20 }
+        return line.starts(with: "data:".utf8) && !data.starts(with: "[DONE]".utf8)
+            ? Array(data) : nil
+    }
+
+    /// The documents of a response as a server writes it.
+    public static func documents(in body: String) -> [JSONValue] {
+        body.utf8.split(separator: 0x0A).compactMap {
+            try? JSONValue(parsing: event(in: Array($0)) ?? Array($0))
         }
+    }
+
+    private static func append(_ event: JSONValue, to events: inout [JSONValue]) throws {
+        guard events.count < Limits.positionCount else {
+            throw DataError(
+                "The stream has too many events. Save each response in a file of its own.")
+        }
+        events.append(event)
     }
 }

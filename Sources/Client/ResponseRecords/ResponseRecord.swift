@@ -72,11 +72,38 @@ public struct ResponseRecord: Sendable {
     public var nodes: [(id: NodeID, receipt: Receipt?)] = []
 
     init(model: Digest) { self.model = model }
+
+    /// How the record departs from one that was made of its request and its tokens, as a clause.
+    /// Nil if it doesn't.
+    public func fault(comparedWith asked: ResponseRecord) -> String? {
+        let (own, right) = (sampling, asked.sampling)
+        let facts = [
+            ("prompt", promptIDs == asked.promptIDs),
+            ("image", images.map(\.file) == asked.images.map(\.file)),
+            ("format of activations or KV cache", precision == asked.precision),
+            ("seed", own.seed == right.seed), ("logit bias", own.biases == right.biases),
+            ("sampling", own == right), ("schema or list of tools", grammar == asked.grammar),
+            ("list of stop strings", stopStrings == asked.stopStrings),
+            ("list of stop tokens", stopIDs == asked.stopIDs),
+            ("reasoning budget", forcedPlaces.isEmpty || !asked.forcedPlaces.isEmpty),
+            ("length", ids == asked.ids),
+        ]
+        return facts.first { !$0.1 }.map { "its \($0.0) is not the request's" }
+    }
+
+    /// The workers that have signed the token at a place as their own.
+    public func signers(ofTokenAt place: Int) -> [NodeID] {
+        guard forcedPlaces.isEmpty, images.isEmpty, place < ids.count else { return [] }
+        return nodes.compactMap { id, receipt in
+            guard case .task(_, let task, _) = receipt, place < task.tokenLimit else { return nil }
+            return isValid(receipt, of: id) ? id : nil
+        }
+    }
 }
 
 extension Limits {
     /// The most tokens of a record that may be forced instead of sampled.
     static let forcedTokenCount = 32
     /// The size of the largest record or response that is audited. Images make up most of it.
-    public static let responseRecordByteCount = 256 << 20
+    public static let responseRecordByteCount = 64 << 20
 }

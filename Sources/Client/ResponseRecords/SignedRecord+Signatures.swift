@@ -15,7 +15,7 @@ extension SignedRecord {
 }
 
 extension ResponseRecord {
-    fileprivate func isValid(_ receipt: Receipt?, of node: NodeID) -> Bool {
+    func isValid(_ receipt: Receipt?, of node: NodeID) -> Bool {
         switch receipt {
         case nil: return true
         case .stage(let signer, let bytes):

@@ -64,7 +64,15 @@ public final class AuthorshipLog {
         var lines = try FileLines(path: path)
         var recalled = Set<String>()
         while let line = try lines.next() {
-            guard let entry = try? JSONValue(parsing: line.bytes) else { continue }
+            guard let entry = try? JSONValue(parsing: line.bytes), entry["time"] != nil else {
+                // A crash cuts a line off before its results are saved.
+                if line.bytes.first == UInt8(ascii: "{"), !line.bytes.contains(UInt8(ascii: "}")) {
+                    continue
+                }
+                throw DataError(
+                    "Line \(line.number) of \(path) is damaged, so a convicted node's results can't "
+                        + "be told. Use another output, or delete that file to keep them all.")
+            }
             let keys = (entry["results"]?.array ?? []).compactMap(\.string)
             let nodes = (entry["unchecked"]?.array ?? []).compactMap {
                 $0.string.flatMap { Bytes32(hexadecimal: $0) }.map { NodeID($0) }

@@ -619,6 +619,14 @@ extension DistributedGeneration {
         (answer.stats.cachedTokenCount, answer.stats.isUnverified) = (cachedCount, isUnverified)
     }
 
+    /// Ends a response that has never had a chain, and returns it.
+    public func closeWithoutChain() -> Answer {
+        cut()
+        writer.finish()
+        answer.take(generation, writer)
+        return answer
+    }
+
     /// Adds the next token that the stage has reported to the response. Returns false if there is
     /// none, or the response has ended. The caller takes them all before anything else.
     public func adoptToken() -> Bool {

@@ -27,6 +27,8 @@ public final class TextModel: Sendable {
     private let needsTypedParts: Bool
     /// The model's recommended sampling settings, used where a request specifies none.
     public let advisedSampling: SamplingDefaults
+    /// The Unix time for chat templates that include the date.
+    private let clock: @Sendable () -> Int
 
     public var shape: ModelShape { ends.shape }
 
@@ -35,8 +37,10 @@ public final class TextModel: Sendable {
     ///
     /// - Parameter chatTemplate: Jinja source that replaces the model's own chat templates.
     public init(
-        _ manifest: ModelManifest, store: ModelStore, chatTemplate: String? = nil
+        _ manifest: ModelManifest, store: ModelStore, chatTemplate: String? = nil,
+        clock: (@Sendable () -> Int)? = nil
     ) throws(DataError) {
+        self.clock = clock ?? { Int(SystemClock.wallSeconds()) }
         let bytes = try store.readPiece(manifest.pieces[0])
         do {
             let shape = try ModelShape(decoding: manifest.shape)
@@ -127,7 +131,7 @@ public final class TextModel: Sendable {
         }
         return try template.render(
             needsTypedParts ? messages.map(\.withTypedParts) : messages, tools: tools,
-            documents: documents, others: others, secondsSince1970: Int(SystemClock.wallSeconds()))
+            documents: documents, others: others, secondsSince1970: clock())
     }
 
     func encode(

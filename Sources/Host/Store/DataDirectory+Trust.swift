@@ -30,7 +30,9 @@ extension DataDirectory {
         guard Files.stamp(convictionsPath) != nil else { return Convictions() }
         guard let saved = try? Convictions(decoding: FileBytes.read(convictionsPath)) else {
             throw DataError(
-                "\(convictionsPath) is damaged or unreadable. Restore a backup, or delete it.")
+                "\(convictionsPath) is damaged or unreadable. Restore a backup, or delete it. That "
+                    + "releases any held pay, until bored fleet collect or import brings the "
+                    + "convictions back.")
         }
         return saved
     }
@@ -102,15 +104,15 @@ extension DataDirectory {
         }
     }
 
-    /// Records an audit's finding that some evidence proves a wrong result. Unless that was known,
-    /// it bans the node.
-    public func convict(_ node: NodeID, by evidence: [UInt8], isInFleet: Bool, at seconds: UInt64)
+    /// Records an audit's finding that some evidence, or a record, proves a wrong result. Unless
+    /// that was known, it bans the node.
+    public func convict(_ node: NodeID, by evidence: [UInt8]?, isInFleet: Bool, at seconds: UInt64)
         throws(DataError)
     {
-        let proof = Digest.of(evidence, for: .blob)
+        let proof = evidence.map { Digest.of($0, for: .blob) }
         var (convictions, reputation) = (try convictions(), Reputation())
         var conviction =
-            convictions.conviction(of: node, by: proof)
+            proof.flatMap { convictions.conviction(of: node, by: $0) }
             ?? Conviction(of: node, proof: proof, status: .proven, at: seconds)
         (conviction.status, conviction.notedAt) = (.proven, seconds)
         guard convictions.add(conviction) else { return }

@@ -20,8 +20,7 @@ extension Node {
     }
 
     mutating func receiveActivity(_ bytes: [UInt8], from peer: NodeID, at now: Instant) {
-        guard let stages = try? StageActivity.decode(bytes) else { return }
-        watched.update(peer) { $0.activity = (stages, now) }
+        watched.update(peer) { $0.take(activity: bytes, at: now) }
     }
 
     // MARK: as a node

@@ -42,12 +42,9 @@ extension Node {
             deadlines.publish = now + NodeSettings.adGatherTime
             return
         }
-        let isFar = hosting.placement.isPartOfMore
-        let interval =
-            isFar ? NodeSettings.farAdPublishInterval : NodeSettings.adPublishInterval
+        let (interval, lifetime) = NodeSettings.adTimes(isFar: hosting.placement.isPartOfMore)
         deadlines.publish = now + random.jittered(interval)
         guard !isTransient, !isLeaving else { return }
-        let lifetime = isFar ? NodeSettings.farAdLifetimeSeconds : NodeSettings.adLifetimeSeconds
         for holding in catalog.advertisableHoldings(isMetered: record.isMetered) {
             let near = holders(of: holding.model, at: now)
             let mayBeRare = !near.isWidespread && near.isFirstHolder(of: holding.layers)

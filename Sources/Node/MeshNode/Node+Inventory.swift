@@ -51,9 +51,8 @@ extension Node {
 
     /// The chat models that running nodes store, and whose manifests this one lacks.
     public var unknownModels: [(model: Digest, node: NodeID)] {
-        inventories.filter { isRunning($0.node) }.flatMap { inventory in
-            inventory.copies.filter { $0.kind == .chat && manifest($0.model) == nil }
-                .map { ($0.model, inventory.node) }
+        inventories.filter { isRunning($0.node) }.flatMap(\.chatModels).filter {
+            manifest($0.model) == nil
         }
     }
 
@@ -112,14 +111,12 @@ extension Node {
 
     /// The running nodes that may have an inventory. A large circle is not worth dialing.
     private var stocktakers: [NodeID] {
-        var nodes = gossip.known.keys.filter { node in
+        let nodes = gossip.known.keys.filter { node in
             let mayHaveCircle = isInFleet && gossip.known[node]?.signed.record.software != nil
             return isRunning(node) && circle.member(node)?.hasInventory ?? mayHaveCircle
         }
-        if nodes.count > Limits.inventoryNodeCount {
-            nodes.removeAll { !sessions.isEstablished($0) }
-        }
-        return Array(nodes.prefix(Limits.inventoryNodeCount))
+        guard nodes.count > Limits.inventoryNodeCount else { return nodes }
+        return Array(nodes.filter { sessions.isEstablished($0) }.prefix(Limits.inventoryNodeCount))
     }
 
     private func isRunning(_ node: NodeID) -> Bool {
@@ -148,10 +145,8 @@ extension Node {
     }
 
     private mutating func send(_ inventories: [Inventory], to peer: NodeID) {
-        var readable = inventories
-        if knownRecord(of: peer)?.capabilities.contains(.wakeOnLAN) != true {
-            for index in readable.indices { readable[index].wakeTarget = nil }
-        }
+        let knowsWaking = knownRecord(of: peer)?.capabilities.contains(.wakeOnLAN) == true
+        let readable = knowsWaking ? inventories : inventories.map(\.withoutWakeTarget)
         circle.send(.inventories(readable), to: peer, into: &outgoing)
     }
 

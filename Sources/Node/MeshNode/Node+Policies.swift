@@ -113,10 +113,8 @@ extension Node {
         emit(.policy(.keep(policies.history)))
         let (old, terms) = (accounting.journal.terms, policies.history.terms)
         setPaymentTerms(terms)
-        guard !isTransient, let terms,
-            let rate = terms.rates.first(where: { old?.rates.contains($0) != true })
-        else { return }
-        note(.payout(old == nil ? terms.rates.last ?? rate : rate, currency: terms.currency))
+        guard !isTransient, let terms, let rate = terms.newRate(since: old) else { return }
+        note(.payout(rate, currency: terms.currency))
     }
 
     // MARK: obeying

@@ -158,10 +158,7 @@ extension Node {
             peer.party = sessions.party(of: id)
             peer.zone = sessions.address(of: id).map(PeerZone.init) ?? .internet
         }
-        peer.isInCircle = relation.isInCircle
-        peer.refusal = permissions.refusal(of: .runTask(payment(of: id)), by: relation)
-            .map { $0 == .busy ? .busy : .forbidden }
-        peer.mayGetInputs = permissions.refusal(of: .forwardInputs, by: relation) == nil
+        peer.grant(permissions, by: relation, payment: payment(of: id))
         if bytes.first == MessageKind.fillBacklog.rawValue {
             guard settings.keepsBacklogs else { return }
             let fill = try? BacklogFill(decoding: bytes)
@@ -228,7 +225,7 @@ extension Node {
 
     private mutating func note(_ conduct: Reputation.Conduct, of peers: [NodeID]) {
         let strangers = peers.filter { isStranger($0) }
-        verifier.record(conduct, of: strangers)
+        _ = verifier.policy.record(conduct, of: strangers)
         if !strangers.isEmpty { workerSearch.noteReputationChange() }
     }
 }

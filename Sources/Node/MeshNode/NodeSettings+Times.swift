@@ -184,4 +184,10 @@ extension NodeSettings {
     /// cache after `reclaimKeepTime`.
     public static let reclaimServeTime = Interval.milliseconds(90)
     public static let reclaimKeepTime = Interval.milliseconds(1_500)
+
+    /// How often a node publishes its provider records, and how long they last.
+    static func adTimes(isFar: Bool) -> (interval: Interval, lifetimeSeconds: UInt32) {
+        isFar
+            ? (farAdPublishInterval, farAdLifetimeSeconds) : (adPublishInterval, adLifetimeSeconds)
+    }
 }

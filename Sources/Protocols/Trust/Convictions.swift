@@ -1,3 +1,4 @@
+import Identity
 public import Primitives
 
 /// The finding that a node has signed a wrong result. Its times are Unix seconds.
@@ -190,12 +191,15 @@ public struct Convictions: Sendable {
             writer.write(conviction.status.rawValue)
             writer.writeVarint(conviction.notedAt)
         }
-        return writer.bytes
+        return writer.bytes + Digest.of(writer.bytes, for: .blob).bytes
     }
 
     public init(decoding bytes: [UInt8]) throws(WireError) {
-        var reader = ByteReader(bytes)
-        guard try reader.readUInt8() == Self.version else { throw .invalid }
+        let body = Array(bytes.dropLast(32))
+        var reader = ByteReader(body)
+        guard Digest.of(body, for: .blob).bytes.elementsEqual(bytes.suffix(32)),
+            try reader.readUInt8() == Self.version
+        else { throw .invalid }
         let limit = Limits.reputationCount * Limits.convictionCountPerNode
         for _ in 0..<(try reader.readCount(limit: limit)) {
             var conviction = try Conviction(reportedIn: &reader, at: 1 << 40)

@@ -33,14 +33,15 @@ public struct OpenedModel: Sendable {
     var digest: Digest { text.manifest.digest }
 
     init(
-        _ stored: StoredModel, named name: String, _ store: ModelStore, templates: ChatTemplates
+        _ stored: StoredModel, named name: String, _ store: ModelStore, templates: ChatTemplates,
+        clock: (@Sendable () -> Int)? = nil
     ) throws(DataError) {
         requestedName = name
         signed = stored.signed
         pieces = store.statuses(of: stored.manifest)
         text = try TextModel(
             stored.manifest, store: store,
-            chatTemplate: templates.source(for: stored.manifest, in: store))
+            chatTemplate: templates.source(for: stored.manifest, in: store), clock: clock)
         traits = ModelTraits(text)
         grammars = ModelGrammars(text)
         readsDate = [text.tokenizer.model.chatTemplate, text.tokenizer.model.toolTemplate]

@@ -65,7 +65,8 @@ public enum SequenceError: Error, Equatable, CustomStringConvertible {
         case .tasks(.noSecondWorker, let model):
             "No second node with \(model) was available to verify a result."
         case .tasks(.noAgreement, let model):
-            "The nodes that have \(model) disagree about a result."
+            "The nodes that have \(model) disagree about a result. Add the model to a third, or "
+                + "let this computer take part."
         case .tasks(.gaveUp(let reason), let model):
             "The nodes that have \(model) gave up: \(reason)."
         case .canceled: "The request was canceled."

@@ -26,7 +26,8 @@ final class BatchJournal {
         ALTER TABLE results ADD COLUMN is_recalled INTEGER NOT NULL DEFAULT 0;
         CREATE TABLE nodes (
             number INTEGER NOT NULL, node BLOB NOT NULL, is_checked INTEGER NOT NULL,
-            seconds INTEGER NOT NULL, custom_id TEXT NOT NULL, PRIMARY KEY (number, node, is_checked)
+            seconds INTEGER NOT NULL, custom_id TEXT NOT NULL,
+            PRIMARY KEY (number, node, is_checked)
         ) WITHOUT ROWID;
         """,
     ]
@@ -82,7 +83,8 @@ final class BatchJournal {
         try database.transaction { () throws(DataError) in
             for (outcome, row) in zip(outcomes, rows) {
                 try database.run(
-                    "INSERT OR REPLACE INTO results (\(Self.counted), line) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                    "INSERT OR REPLACE INTO results (\(Self.counted), line) "
+                        + "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
                     row)
                 try keepNodes(of: outcome)
             }

@@ -16,25 +16,45 @@ enum AuditCommand: Command {
         options: [
             .init(
                 .sample, .value("N"), "how many records of a results file to check, or all",
-                standard: "20", variable: "audit-sample"), .data, .threads, .kernel, .config, .json,
+                standard: "20", variable: "audit-sample"),
+            .init(.list, .flag, "list the convicted nodes, and their results in finished batches"),
+            .data, .threads, .kernel, .config, .json,
         ],
         notes: [
-            "FILE is a record, an API response with records, or a batch's results. REQUESTS is the",
-            "request or the batch's input, with which the records' prompts are then compared.",
+            "FILE is a record, an API response with records, or a batch's results; - is standard",
+            "input. REQUESTS is the request or the batch's input, which they must then answer.",
             "FILE can also come from the 'evidence' directory inside any data directory. If the",
-            "result is wrong, this computer bans the node. If it is right, a ban that this computer",
-            "based on the same file is lifted.",
-            "Without FILE, it lists the convicted nodes, and what they have computed unchecked in",
-            "this server's finished batches.",
+            "result is wrong, this computer bans the node. If it is right, a ban that this",
+            "computer based on the same file is lifted.",
             "exit codes: 0 the records are right, or the node signed a wrong result; 2 not proven;",
             "1 could not check.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard let path = settings.operands.first else { return try ConvictionList.show(settings) }
+        guard settings.flag(.list) == settings.operands.isEmpty else {
+            throw UsageError(
+                "bored audit needs either a FILE or --list. For standard input, pass -.")
+        }
+        guard let name = settings.operands.first else { return try ConvictionList.show(settings) }
+        guard name == "-" else { return try run(on: name, named: name, settings) }
+        guard let bytes = Console.readBytes(limit: EvidenceAudit.byteCountLimit) else {
+            throw CommandError("The input is too large for a pipe. Save it to a file first.")
+        }
+        let place = try TemporaryDirectory(prefix: "bored-audit")
+        try Files.write(bytes, to: place.path + "/input", mode: 0o600, isDurable: false)
+        let code = try run(on: place.path + "/input", named: "standard input", settings)
+        _ = consume place
+        return code
+    }
+
+    private static func run(on path: String, named name: String, _ settings: Settings) throws
+        -> Int32
+    {
         // Both kinds of evidence start with the program's name.
         let start = try? File(path, O_RDONLY).read(at: 0, count: 6)
-        guard start == Array("bored ".utf8) else { return try RecordAudit.run(settings) }
+        guard start == Array("bored ".utf8) else {
+            return try RecordAudit.run(on: path, named: name, settings)
+        }
         guard settings.operands.count == 1 else {
             throw UsageError("\(path) is evidence against a node, which needs no second file.")
         }
@@ -45,13 +65,16 @@ enum AuditCommand: Command {
         }
         let (verdict, directory) = (try judge(audit, settings), try settings.dataDirectory())
         let seconds = WallTime.now().seconds
-        if verdict == .lied {
-            let isInFleet = (try? settings.followingLocalNode())?.swarm.isFleet == true
-            try directory.convict(audit.node, by: bytes, isInFleet: isInFleet, at: seconds)
-        }
+        if verdict == .lied { try convict(audit.node, by: bytes, settings) }
         let isLifted = try verdict == .right && directory.acquit(audit.node, of: bytes, at: seconds)
         report(verdict, on: audit, isLifted: isLifted, settings)
         return verdict == .lied ? 0 : 2
+    }
+
+    static func convict(_ node: NodeID, by evidence: [UInt8]?, _ settings: Settings) throws {
+        let isInFleet = (try? settings.followingLocalNode())?.swarm.isFleet == true
+        try settings.dataDirectory()
+            .convict(node, by: evidence, isInFleet: isInFleet, at: WallTime.now().seconds)
     }
 
     /// The store in which audits look for models. It always has the built-in one.

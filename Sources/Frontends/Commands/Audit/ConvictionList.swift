@@ -1,11 +1,12 @@
 import APIServer
 import Customers
 import JSON
+import Platform
 import Primitives
 import Store
 import Trust
 
-/// `bored audit` without a file: the convicted nodes, and their unchecked results in the finished
+/// `bored audit --list`: the convicted nodes, and their unchecked results in the finished
 /// batches of this data directory's servers.
 enum ConvictionList {
     static func show(_ settings: Settings) throws -> Int32 {
@@ -22,15 +23,15 @@ enum ConvictionList {
         }
         func evidence(_ conviction: Conviction) -> String? {
             guard conviction.proof != nil, conviction.status != .reported else { return nil }
-            return conviction.status == .proven
+            let file =
+                conviction.status == .proven
                 ? directory.evidenceFile(of: conviction.node)
                 : directory.evidenceFile(ofAccusation: conviction)
+            return Files.stamp(file) == nil ? nil : file
         }
         guard settings.wantsJSON else {
             guard !standing.isEmpty else {
-                Console.sentence(
-                    "This computer knows of no convicted node. To check a record, run bored audit FILE."
-                )
+                Console.sentence("This computer knows of no convicted node.")
                 return 0
             }
             let nodes = standing.map {

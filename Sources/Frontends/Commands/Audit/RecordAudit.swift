@@ -1,3 +1,4 @@
+import Generating
 import JSON
 import Platform
 import Primitives
@@ -18,23 +19,28 @@ struct RecordAudit {
     }
 
     private let settings: Settings
+    private let store: ModelStore
     private let pool: ThreadPool
+    private let requests: AuditedRequests?
     /// The latest model. A batch seldom has several.
-    private var check: RecordCheck?
+    private var opened: (model: StoredModel, check: RecordCheck, replay: AnswerReplay?)?
 
-    static func run(_ settings: Settings) throws -> Int32 {
+    /// - Parameter name: What the user has called the file.
+    static func run(on path: String, named name: String, _ settings: Settings) throws -> Int32 {
         let isAll = settings.string(.sample)?.trimmingSpaces.lowercased() == "all"
         let count = isAll ? .max : try settings.integer(.sample, in: 1...Int.max) ?? 1
-        let path = settings.operands[0]
-        let sample = try RecordSample(from: path, count: count)
+        let sample = try RecordSample(from: path, named: name, count: count)
         guard sample.recordCount > 0 else {
             throw CommandError(
-                "\(path) has no record. Ask for one with --record, or with \"record\": true in a request."
-            )
+                "\(name) has no record. Ask for one with --record, or with \"record\": true in a "
+                    + "request.")
         }
-        let requests = try settings.operands.dropFirst().first.map(sample.requests)
         var audit = RecordAudit(
-            settings: settings, pool: try ThreadPool(threadCount: try settings.threadCount()))
+            settings: settings, store: try AuditCommand.store(settings),
+            pool: try ThreadPool(threadCount: try settings.threadCount()),
+            requests: try settings.operands.dropFirst().first.map {
+                try AuditedRequests(at: $0, for: sample)
+            })
         var (findings, reporter) = ([Finding](), ProgressReporter(.everyMinute))
         defer { reporter.clear() }
         for (index, entry) in sample.entries.enumerated() {
@@ -42,27 +48,27 @@ struct RecordAudit {
             if total > 1 {
                 reporter.show(Double(index) / Double(total), "\(index) of \(total) records")
             }
-            findings.append(try audit.examine(entry, against: requests.map { $0[index] }))
+            findings.append(try audit.examine(entry))
         }
         reporter.clear()
         let isValid = findings.allSatisfy(\.faults.isEmpty) && sample.unrecorded.count == 0
         if settings.wantsJSON {
-            Console.line(json(findings, of: sample, isValid: isValid).text)
+            var line = json(findings, of: sample, isValid: isValid)
+            if let requests = audit.requests { line.add("missingCount", requests.missingCount) }
+            Console.line(line.text)
         } else if sample.recordCount == 1, sample.unrecorded.count == 0 {
             show(findings[0])
         } else {
             show(findings, of: sample)
         }
+        try audit.conclude(findings)
         return isValid ? 0 : 2
     }
 
-    /// - Parameter request: Nil if there is no file of requests, and nil inside if it lacks this one.
-    private mutating func examine(_ entry: RecordSample.Entry, against request: JSONValue??) throws
-        -> Finding
-    {
+    private mutating func examine(_ entry: RecordSample.Entry) throws -> Finding {
         var finding = Finding(entry: entry)
         let signed: SignedRecord
-        do { signed = try ResponseRecord.read(entry.response.json) } catch {
+        do { signed = try ResponseRecord.read(entry.response.records[entry.choice]) } catch {
             guard !error.isNewer else {
                 throw CommandError("Cannot check a record, because \(error). Upgrade bored.")
             }
@@ -71,34 +77,52 @@ struct RecordAudit {
         }
         let record = signed.record
         (finding.signed, finding.faults) = (signed, signed.signatureFaults)
-        guard let check = try check(for: record, isNeeded: finding.faults.isEmpty) else {
-            return finding
-        }
+        try open(for: record, isNeeded: finding.faults.isEmpty)
+        guard let (model, check, replay) = opened else { return finding }
         let fault = try check.fault(in: record)
-        let asked = request.map {
-            $0.map { entry.response.fault(in: record, asReplyTo: $0) }
-                ?? "it answers none of the requests"
-        }
-        let clauses = [fault?.clause, entry.response.fault(in: record, check), asked ?? nil]
-        (finding.faults, finding.place) = (
-            clauses.compactMap(\.self) + finding.faults, fault?.place
-        )
+        let other =
+            if let requests, let replay {
+                try requests.fault(in: entry, replay, of: model, store)
+            } else {
+                entry.response.fault(inChoice: entry.choice, record, check)
+            }
+        finding.faults = [fault?.clause, other].compactMap(\.self) + finding.faults
+        finding.place = fault?.place
         return finding
     }
 
-    private mutating func check(for record: ResponseRecord, isNeeded: Bool) throws -> RecordCheck? {
-        if let check, check.manifest.digest == record.model { return check }
-        let store = try AuditCommand.store(settings)
+    private mutating func open(for record: ResponseRecord, isNeeded: Bool) throws {
+        guard opened?.model.manifest.digest != record.model else { return }
+        opened = nil
         guard let model = store.model(record.model), model.hasAllPieces else {
-            guard isNeeded else { return nil }
+            guard isNeeded else { return }
             throw CommandError(
-                "This audit needs the model \(TerminalText.shown(record.modelName)) with the digest \(record.model). "
-                    + "Download it with bored pull, from the same source and with the same options."
-            )
+                "This audit needs the model \(TerminalText.shown(record.modelName)) with the "
+                    + "digest \(record.model). Download it with bored pull, from the same source "
+                    + "and with the same options.")
         }
-        check = try RecordCheck(
+        let check = try RecordCheck(
             model.manifest, in: store, kernels: try settings.kernels(), pool: pool)
-        return check
+        opened = (model, check, requests == nil ? nil : try AnswerReplay(model, in: store))
+    }
+
+    /// Convicts the workers that have signed wrong tokens, and says what the audit has left open.
+    private func conclude(_ findings: [Finding]) throws {
+        let liars = findings.flatMap { finding in
+            finding.place.flatMap { finding.signed?.record.signers(ofTokenAt: $0) } ?? []
+        }
+        for node in Set(liars).sorted() {
+            try AuditCommand.convict(node, by: nil, settings)
+            Console.note(
+                "(Node \(node.short) has signed a wrong response, and is banned here. If this "
+                    + "computer ran the batch, run it again to replace that node's results.)")
+        }
+        guard !settings.wantsJSON else { return }
+        if let count = requests?.missingCount, count > 0 {
+            Console.note("(The file has no result for \(counted(count, "request")).)")
+        } else if requests == nil, findings.contains(where: { $0.entry.response.shown != nil }) {
+            Console.note("(Add the requests to compare prompts, settings and tool calls too.)")
+        }
     }
 
     // MARK: output
@@ -121,12 +145,13 @@ struct RecordAudit {
         let forced =
             record.forcedPlaces.isEmpty
             ? "" : ", \(record.forcedPlaces.count) of them forced by a reasoning budget"
+        let tokens = counted(record.ids.count, "token")
         Console.line(
             """
-            The record is right: \(model(of: record)) generates these \(counted(record.ids.count, "token")).
+            The record is right: \(model(of: record)) generates its \(tokens).
             prompt    \(excerpt(record.prompt))
             response  \(excerpt(record.text))
-            end       \(record.finish.rawValue) after \(counted(record.ids.count, "token"))\(forced)
+            end       \(record.finish.rawValue) after \(tokens)\(forced)
             nodes     \(nodes.isEmpty ? "only the issuer" : nodes.joined(separator: ", "))
             issuer    \(signed.issuer.short)
             """)
@@ -141,7 +166,7 @@ struct RecordAudit {
         for finding in wrong {
             let id =
                 finding.entry.customID.map { " (\(TerminalText.shown(JSONText.of($0))))" } ?? ""
-            Console.line("Line \(finding.entry.line ?? 1)\(id): \(clauses(finding)).")
+            Console.line("Line \(finding.entry.line)\(id): \(clauses(finding)).")
         }
         let models = Set(findings.compactMap { $0.signed.map { model(of: $0.record) } }).sorted()
         Console.sentence(
@@ -165,7 +190,7 @@ struct RecordAudit {
             "checked",
             findings.map { finding in
                 var own = JSONLine()
-                own.add("line", finding.entry.line ?? 1)
+                own.add("line", finding.entry.line)
                 if let id = finding.entry.customID { own.add("customID", raw: JSONText.of(id)) }
                 if let signed = finding.signed {
                     own.add("modelDigest", signed.record.model.description)

@@ -40,6 +40,6 @@ extension Conviction.Status {
 func heldPayNote(_ names: [String]) -> String {
     let name = names.count == 1 ? shellQuoted(names[0]) : "NAME"
     return
-        "(The pay of \(TerminalText.shown(Finding.abridged(names))) is held. To decide, run bored fleet adjust "
-        + "\(TerminalText.shown(name)) with --release or --forfeit.)"
+        "(The pay of \(TerminalText.shown(Finding.abridged(names))) is held. To decide, run "
+        + "bored fleet adjust \(TerminalText.shown(name)) with --release or --forfeit.)"
 }

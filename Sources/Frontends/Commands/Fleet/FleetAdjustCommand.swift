@@ -34,7 +34,8 @@ enum FleetAdjustCommand: Command {
         let actions = [OptionName.credit, .charge, .release, .forfeit].filter(settings.isSet)
         guard actions.count == 1 else {
             throw UsageError(
-                "bored fleet adjust needs either --credit or --charge, or else --release or --forfeit."
+                "bored fleet adjust needs either --credit or --charge, or else "
+                    + "--release or --forfeit."
             )
         }
         guard actions[0] != .release, actions[0] != .forfeit else { return try decide(settings) }
@@ -103,7 +104,8 @@ enum FleetAdjustCommand: Command {
             let earlier =
                 micros == 0
                 ? ""
-                : ", including \(Money.text(ofRate: UInt64(micros))) \(books.terms.currency) from closed months"
+                : ", including \(Money.text(ofRate: UInt64(micros))) \(books.terms.currency) "
+                    + "from closed months"
             let sentence =
                 releases
                 ? "The next statement pays \(word) in full\(earlier)."

@@ -114,7 +114,7 @@ extension CommandSpecification {
         "key": ["bored key"],
         "audit": [
             "bored audit record.json", "bored audit results.jsonl requests.jsonl --sample 100",
-            "bored audit evidence/5d41402a",
+            "bored audit evidence/5d41402a", "bored audit --list",
         ],
         "bench": ["bored bench qwen --threads 2"],
         "simulate": [

@@ -99,6 +99,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case like
     case line
     case lines
+    case list
     case listen
     case literal
     case load

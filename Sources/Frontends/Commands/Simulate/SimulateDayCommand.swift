@@ -185,10 +185,12 @@ enum SimulateDayCommand {
         let extra =
             Double(batch.checkCount + batch.recalledCount) / Double(max(1, batch.deliveredCount))
         return [
-            "the batch\(batch.isFinished ? "" : " so far"): \(counted(batch.deliveredCount, "response")), "
-                + "\(batch.wrongCount) of them falsified; checks and recalls add \(decimal(100 * extra, 1))%",
+            "the batch\(batch.isFinished ? "" : " so far"): "
+                + "\(counted(batch.deliveredCount, "response")), \(batch.wrongCount) of them "
+                + "falsified; checks and recalls add \(decimal(100 * extra, 1))%",
             "convicted: \(report.convictedCount) of \(counted(report.liarCount, "liar")), and "
-                + "\(report.falseConvictionCount) honest cars; false accusations refuted: \(report.refutedCount)",
+                + "\(report.falseConvictionCount) honest cars; false accusations refuted: "
+                + "\(report.refutedCount)",
         ]
     }
 

@@ -118,8 +118,8 @@ enum TrainCommand: Command {
                     .isEmpty
             else { return }
             throw CommandError(
-                "A node has signed a wrong result, and its unchecked gradients are in this run. Train "
-                    + "again with another --output, and with --check twice if this recurs.")
+                "A node has signed a wrong result, and its unchecked gradients are in this run. "
+                    + "Train again with another --output, and with --check twice if this recurs.")
         }
         try requireHonestWork()
         var run = TrainingRun(job, resuming: saved.take())

@@ -145,6 +145,16 @@ struct Stocktaking: Sendable {
 }
 
 extension Inventory {
+    var chatModels: [(model: Digest, node: NodeID)] {
+        copies.filter { $0.kind == .chat }.map { ($0.model, node) }
+    }
+
+    var withoutWakeTarget: Inventory {
+        var plain = self
+        plain.wakeTarget = nil
+        return plain
+    }
+
     /// What deletes this computer's present copy of a model, or nil if it has none.
     func deletion(of model: Digest) -> Deletion? {
         copy(of: model).map { Deletion(of: model, on: node, stamp: $0.stamp) }

@@ -30,6 +30,10 @@ public struct WatchedNode: Sendable {
         }
         askedAt = now
     }
+
+    mutating func take(activity bytes: [UInt8], at now: Instant) {
+        if let stages = try? StageActivity.decode(bytes) { activity = (stages, now) }
+    }
 }
 
 extension OrderedTable<NodeID, WatchedNode> {

@@ -118,6 +118,14 @@ extension Rollout {
     }
 }
 
+extension PaymentTerms {
+    /// The rate to tell a node's owner about: the first that is new, or the latest if all are.
+    func newRate(since old: PaymentTerms?) -> Rate? {
+        guard let old else { return rates.last }
+        return rates.first { !old.rates.contains($0) }
+    }
+}
+
 extension MemberStatus {
     mutating func add(work: AccountingCounters, stages: PipelineCounters) {
         (milliunits, tokenCount) = (work.milliunits, work.tokens)

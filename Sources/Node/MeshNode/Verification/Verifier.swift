@@ -86,11 +86,6 @@ package struct Verifier: Sendable {
     /// that run it.
     mutating func drawsCheck(of strangers: [NodeID]) -> Bool { policy.drawsCheck(of: strangers) }
 
-    /// Updates the reputation of workers after a task. The caller saves it.
-    mutating func record(_ conduct: Reputation.Conduct, of workers: [NodeID]) {
-        _ = policy.record(conduct, of: workers)
-    }
-
     // MARK: starting and ending checks
 
     /// Starts verifying a request that has a chain but no steps yet, and returns the replica to

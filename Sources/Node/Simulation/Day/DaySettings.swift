@@ -55,8 +55,8 @@ public struct DaySettings: Sendable {
     public var requestCount: Int?
     /// Whether no car has passed a check before.
     public var isFirstDay = false
-    /// The checks that each car has otherwise passed: for a chat server in about a week, and for the
-    /// batch's gateway, which has far more work for it, in a day.
+    /// The checks that each car has otherwise passed: for a chat server in about a week, and for
+    /// the batch's gateway, which has far more work for it, in a day.
     var passedCheckCounts = (chat: 25, batch: 50)
     /// Replaces the cars with a lab's computers: always idle, public, unpaid, and on equal links.
     public var isLab = false
