@@ -70,8 +70,9 @@ public final class AuthorshipLog {
                     continue
                 }
                 throw DataError(
-                    "Line \(line.number) of \(path) is damaged, so a convicted node's results can't "
-                        + "be told. Use another output, or delete that file to keep them all.")
+                    "Line \(line.number) of \(path) is damaged, so a convicted node's results "
+                        + "can't be told. Use another output, or delete that file to keep them all."
+                )
             }
             let keys = (entry["results"]?.array ?? []).compactMap(\.string)
             let nodes = (entry["unchecked"]?.array ?? []).compactMap {
