@@ -256,7 +256,13 @@ def check_alterations(site: Site) -> None:
 
 
 def check_lying_worker(site: Site) -> None:
-    """An audit of a batch convicts the worker that has signed wrong tokens."""
+    """An audit convicts a worker that has signed wrong tokens, but not for its issuer's lies."""
+    honest = site.records["grammar"]
+    node, ids = honest["nodes"][0], honest["tokens"]
+    longer = {"tokens": ids + node["further_tokens"], "nodes": [node | {"further_tokens": []}]}
+    site.audit([honest | change for change in ({"max_tokens": 1}, {"forced": [0]}, longer)])
+    known = output_of(site.bored, "audit", "--list", "--json", "--data", site.work / "auditor")
+    expect(not last_json(known)["convictions"], f"an honest worker is convicted: {known}")
     requests, output = site.work / "in", site.work / "spoiled"
     requests.write_text("".join(json.dumps({
         "custom_id": str(number), "method": "POST", "url": "/v1/completions",

@@ -90,15 +90,6 @@ public struct ResponseRecord: Sendable {
         ]
         return facts.first { !$0.1 }.map { "its \($0.0) is not the request's" }
     }
-
-    /// The workers that have signed the token at a place as their own.
-    public func signers(ofTokenAt place: Int) -> [NodeID] {
-        guard forcedPlaces.isEmpty, images.isEmpty, place < ids.count else { return [] }
-        return nodes.compactMap { id, receipt in
-            guard case .task(_, let task, _) = receipt, place < task.tokenLimit else { return nil }
-            return isValid(receipt, of: id) ? id : nil
-        }
-    }
 }
 
 extension Limits {

@@ -4,8 +4,10 @@ import Platform
 import Primitives
 import ResponseRecords
 import Store
+import Tasks
 import Tensors
 import Wire
+import Workloads
 
 /// `bored audit` of a record, a response with records, or a sample of a batch's results.
 struct RecordAudit {
@@ -108,10 +110,20 @@ struct RecordAudit {
 
     /// Convicts the workers that have signed wrong tokens, and says what the audit has left open.
     private func conclude(_ findings: [Finding]) throws {
-        let liars = findings.flatMap { finding in
-            finding.place.flatMap { finding.signed?.record.signers(ofTokenAt: $0) } ?? []
+        let wrong = findings.filter { $0.place != nil }.flatMap {
+            $0.signed?.record.signedTasks ?? []
         }
-        for node in Set(liars).sorted() {
+        let workloads = Workloads(
+            WorkloadContext(store: store, kernels: try settings.kernels(), jobs: .anyone))
+        var liars: Set<NodeID> = []
+        for signed in wrong where !liars.contains(signed.worker) {
+            let (node, ending) = (
+                signed.worker, TaskEnding(workloads.run(signed.task, control: TaskControl()))
+            )
+            guard case .finished(let result, _) = ending, result.reference != signed.result else {
+                continue
+            }
+            liars.insert(node)
             try AuditCommand.convict(node, by: nil, settings)
             Console.note(
                 "(Node \(node.short) has signed a wrong response, and is banned here. If this "
