@@ -191,7 +191,7 @@ import Wire
         #expect(contents(results) == contents(try batch([body()], ["--alone"]).results))
     }
 
-    @Test func `a batch run twice reports a dispute, or settles it and names the faulty node`()
+    @Test func `a batch run twice waits for a repair, or settles a dispute and names the node`()
         throws
     {
         // The client lacks this model's layers, so it can't break the tie itself.
@@ -201,12 +201,14 @@ import Wire
         }
         let peer = try start(nodeCount: 2, ["--model", "tiny"])
         try mesh.spoilWeights(of: 1)
-        let disputed = try batch(request, peer + ["--twice", "--wait", "2"])
-        #expect(disputed.run.code == 1, "\(disputed.run.output)")
-        #expect(disputed.results.first?["error"]?["code"]?.string == "answers_differ")
-        // The first node's machine has the model, so it can break the tie.
-        let settled = try batch(request, ["--twice", "--swarm", mesh.swarm], data: mesh.data(0))
+        let disputed = try batch(request, peer + ["--twice", "--wait", "60"])
         let alone = try batch(request, ["--alone"], data: mesh.data(0))
+        #expect(disputed.run.code == 0, "\(disputed.run.output)")
+        #expect(contents(disputed.results) == contents(alone.results))
+        #expect(mesh.log(1).contains("layer 2 is damaged"))
+        // The first node's machine has the model, so it can break the tie.
+        try mesh.spoilWeights(of: 1)
+        let settled = try batch(request, ["--twice", "--swarm", mesh.swarm], data: mesh.data(0))
         #expect(contents(settled.results) == contents(alone.results))
         let faulty = try DataDirectory(mesh.data(1)).keys().id.short
         #expect(settled.run.output.contains("evidence/\(faulty)"), "\(settled.run.output)")

@@ -3,8 +3,8 @@ import Testing
 
 @Suite(.built("bored")) struct SimulateDayTests {
     @Test func `an option of another scenario is refused`() throws {
-        let run = try BuiltProgram("bored").run(["simulate", "--cars", "7-8", "--liars", "10"])
-        #expect(run.code == 64 && run.output.contains("--liars can't be combined with --cars"))
+        let run = try BuiltProgram("bored").run(["simulate", "--cars", "7-8", "--loss", "10"])
+        #expect(run.code == 64 && run.output.contains("--loss can't be combined with --cars"))
     }
 
     @Test func `a run in which nothing finishes says that its figure is unreliable`() throws {
