@@ -195,6 +195,9 @@ def variants(gemma, moe, long):
     yield "minimax3", minimax_with_images, dict(
         minimax, index_block_size=7, index_topk_blocks=2, layer_types=["indexed_attention"] * 3)
     yield "minimax3-published", minimax_with_images, minimax
+    lfm3 = dict(num_hidden_layers=6, head_dim=32, sliding_window=8)
+    yield "lfm3", t.Lfm3Config, dict(lfm3, tie_word_embeddings=True)
+    yield "lfm3-plain", t.Lfm3Config, dict(lfm3, use_sandwich_norm=False, use_attention_gate=False)
 
 
 def encoders(gemma):

@@ -119,7 +119,7 @@ struct FamilyOrderTests {
         "granite", "granitemoehybrid", "kimi_k2", "lfm2", "minimax_m2", "ministral3",
         "muse_glimmer_text", "olmo2",
         "olmo3", "qwen3_5_moe_text", "qwen3_5_text", "qwen3_next", "smollm3",
-        "qwen4_text", "qwen4_moe_text", "qwen4_exp_text", "glm5_next_text", "granitemoe",
+        "qwen4_text", "qwen4_moe_text", "qwen4_exp_text", "glm5_next_text", "granitemoe", "lfm3",
     ])
     func `a file that says only its type is of the usual size`(type: String) throws {
         let checkpoint = try Self.open(type, "", [("model.embed_tokens.weight", [4, 8])])

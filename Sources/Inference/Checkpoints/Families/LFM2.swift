@@ -79,9 +79,15 @@ struct LFM2: ModelFamily {
     }
 
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
-        for index in tensors.entries.indices
-        where tensors.entries[index].name.hasSuffix("shortconv.conv.weight") {
-            tensors.entries[index].dropMiddleDimension()
+        tensors.flattenShortConvolutions()
+    }
+}
+
+extension FolderTensors {
+    /// Drops the dimension of size 1 that PyTorch gives a depthwise convolution's weights.
+    mutating func flattenShortConvolutions() {
+        for index in entries.indices where entries[index].name.hasSuffix("shortconv.conv.weight") {
+            entries[index].dropMiddleDimension()
         }
     }
 }

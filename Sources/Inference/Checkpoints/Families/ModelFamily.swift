@@ -95,6 +95,7 @@ enum ModelFamilies {
         GPTOSS.self,
         Granite.self,
         LFM2.self,
+        LFM3.self,
         Llama.self,
         MiniMaxM2.self,
         MiniMaxM3.self,

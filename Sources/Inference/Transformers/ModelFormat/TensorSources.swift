@@ -12,6 +12,8 @@ struct TensorSource {
     /// For a matrix that is interleaved with another in one checkpoint tensor, the number of
     /// consecutive rows per group and the stride between groups.
     var group: (size: Int, stride: Int)?
+    /// The number of consecutive rows of a matrix that copy each row of the checkpoint tensor.
+    var repeatCount = 1
     /// The factor that an import multiplies a weight vector's elements by.
     var factor: Float = 1
     /// For a vector that is one row of a checkpoint matrix, that row, and any other row that is
@@ -46,6 +48,7 @@ struct TensorSource {
     }
 
     private func runs(of rows: Range<Int>) -> [Range<Int>] {
+        if repeatCount > 1 { return rows.map { $0 / repeatCount..<$0 / repeatCount + 1 } }
         guard let group else { return [start + rows.lowerBound..<start + rows.upperBound] }
         var runs: [Range<Int>] = []
         var row = rows.lowerBound
@@ -232,13 +235,17 @@ extension TensorSources {
     }
 
     /// Locates gated attention's query or gate projection in a checkpoint whose `attn_q` tensor
-    /// interleaves each head's query with its output gate.
+    /// interleaves each head's query with its output gate, or that has one gate for a whole head.
     private func gatedSource(of section: PieceLayout.Section, _ prefix: String) -> TensorSource? {
         let isGate = section.role == .attentionGate
-        guard shape.attention.isGated, isGate || section.role == .query,
-            !has(prefix + "attn_gate.weight")
-        else { return nil }
+        guard shape.attention.isGated, isGate || section.role == .query else { return nil }
         let size = shape.attention.headSize
+        if let own = checkpoint.tensor(prefix + "attn_gate.weight") {
+            guard isGate, own.rowCount == shape.attention.headCount else { return nil }
+            return TensorSource(
+                name: own.name, shape: [own.rowCount, section.columnCount],
+                repeatCount: section.rowCount / own.rowCount)
+        }
         return TensorSource(
             name: prefix + "attn_q.weight", shape: [2 * section.rowCount, section.columnCount],
             start: isGate ? size : 0, group: (size, 2 * size))
