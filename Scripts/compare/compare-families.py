@@ -5,12 +5,13 @@ usage: Scripts/compare/compare-families.py LLAMA_BENCH [--bored PATH] [--folder 
        [--rounds 1] [--models "Qwen3.5 0.8B,gpt-oss-20b"]
 
 LLAMA_BENCH is the llama-bench of a llama.cpp that was compiled for this computer. The models of
-family_models.py are written to the folder once, 45 GB in all. Each program takes the best of a few
+family_models.py are written to the folder once, 50 GB in all. Each program takes the best of a few
 runs, and the best of all rounds. Prints a row of docs/internals/benchmarks.md for each model: our
 tokens per second divided by llama.cpp's, then both.
 """
 import argparse
 import json
+import re
 import subprocess
 import sys
 import time
@@ -42,10 +43,12 @@ def theirs(options: argparse.Namespace, path: str) -> dict[str, float]:
             for line in map(json.loads, lines)}
 
 
-def compare(options: argparse.Namespace, name: str, path: str) -> None:
+def compare(options: argparse.Namespace, name: str) -> None:
     best: list[dict[str, float]] = [{}, {}]
+    # llama.cpp runs ternary models from their Q2_0 files.
+    paths = [model_file(options.folder, own) for own in (name, re.sub(r" PT?Q._0", " Q2_0", name))]
     for _ in range(options.rounds):
-        for speeds, measure in zip(best, (ours, theirs), strict=True):
+        for speeds, measure, path in zip(best, (ours, theirs), paths, strict=True):
             for test, speed in measure(options, path).items():
                 speeds[test] = max(speeds.get(test, 0), speed)
     own, other = best
@@ -72,7 +75,7 @@ def main() -> None:
     print("| --- | --- | ---: | --- | --- |")
     for name in options.models.split(","):
         try:
-            compare(options, name, model_file(options.folder, name))
+            compare(options, name)
         except RuntimeError as error:
             print(f"{name}: {error}", file=sys.stderr)
 

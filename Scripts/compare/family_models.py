@@ -23,6 +23,8 @@ Q8_0, Q4_K, Q6_K, MXFP4 = (
     Format(8, 32, 34), Format(12, 256, 144), Format(14, 256, 210), Format(39, 32, 17))
 # What llama.cpp's quantizer uses in place of Q4_K for rows that aren't a multiple of 256 long.
 Q5_0 = Format(6, 32, 22)
+# Models in these formats have a Hadamard transform. llama.cpp reads only the first.
+TERNARY = {"Q2_0": Format(42, 64, 18), "PQ2_0": Format(142, 128, 34), "PTQ1_0": Format(143, 128, 28)}
 
 
 class Tensor(NamedTuple):
@@ -153,6 +155,11 @@ FAMILIES = {
         "attention.head_count_kv": [0] * 5 + [4] + [0] * 4, "ssm.time_step_rank": 48,
         "ssm.inner_size": 3072, "expert_count": 64, "expert_shared_feed_forward_length": 1024,
         "residual_scale": 0.22, "logit_scale": 6.0}, is_tied=True),
+} | {
+    f"Ternary Bonsai 2 27B {name}": Family("qwen35", 64, 16, 5120, 248320, kind, QWEN35 | {
+        "feed_forward_length": 17408, "attention.head_count": 24, "attention.head_count_kv": 4,
+        "ssm.time_step_rank": 48, "ssm.inner_size": 6144})
+    for name, kind in TERNARY.items()
 }
 
 
@@ -413,6 +420,7 @@ def vocabulary_size(family: Family) -> int:
 
 def all_tensors(family: Family, vocabulary: int) -> Iterator[Tensor]:
     head = Q8_0 if family.format == Q8_0 or family.hidden % 256 else Q6_K
+    head = family.format if family.format in TERNARY.values() else head
     yield Tensor("token_embd.weight", head if family.is_tied else family.format,
                  (family.hidden, vocabulary))
     if "hyper_connection.count" in family.fields:
@@ -455,6 +463,8 @@ def stretch(tensor: Tensor, rng: random.Random) -> bytes:
             struct.pack_into("<e", data, start, spread / 74)
         elif kind == Q5_0:
             struct.pack_into("<e", data, start, spread / 9)
+        elif kind in TERNARY.values():
+            struct.pack_into("<e", data, start + 26 * (kind == TERNARY["PTQ1_0"]), spread)
         elif kind == Q6_K:
             struct.pack_into("<e", data, start + 208, spread / 1370)
         else:
@@ -498,6 +508,21 @@ def vocabulary_fields(count: int) -> dict[str, bytes]:
         "tokenizer.ggml.bos_token_id": field(1), "tokenizer.ggml.eos_token_id": field(2)}
 
 
+def hadamard_fields(tensors: list[Tensor]) -> dict[str, bytes]:
+    folded = [tensor for tensor in tensors if tensor.format in TERNARY.values()]
+    names = [tensor.name for tensor in folded]
+    widths = sorted({tensor.dimensions[0] for tensor in folded})
+    fields: dict[str, Value] = {
+        "version": 1, "block_size": 1024, "transform": "normalized-sylvester-walsh-hadamard",
+        "axis": "input-last-dimension", "sign_mode": "explicit", "gdn_v_grouped": True,
+        "sign_widths": widths, "sign_values": random.Random(2).choices([-1, 1], k=sum(widths))}
+    lists = {"inverse_weight_names": names[:1], "weight_names": names[1:]}
+    encoded = {key: field(value) for key, value in fields.items()} | {
+        key: struct.pack("<IIQ", 9, 8, len(own)) + b"".join(map(text, own))
+        for key, own in lists.items()}
+    return {f"prism.hadamard.{key}": value for key, value in encoded.items() if folded}
+
+
 def write_model(path: str, name: str, family: Family) -> None:
     vocabulary = vocabulary_size(family)
     tensors = [tensor._replace(format=Q5_0) if tensor.dimensions[0] % tensor.format.inputs
@@ -507,7 +532,7 @@ def write_model(path: str, name: str, family: Family) -> None:
                              "embedding_length": family.hidden, "vocab_size": vocabulary}
     fields |= {f"{family.architecture}.{key}": field(value)
                for key, value in (own | family.fields).items()}
-    fields |= vocabulary_fields(vocabulary)
+    fields |= vocabulary_fields(vocabulary) | hadamard_fields(tensors)
     header = b"GGUF" + struct.pack("<IQQ", 3, len(tensors), len(fields))
     header += b"".join(text(key) + value for key, value in fields.items())
     offset = 0

@@ -46,6 +46,26 @@ def llama(seed: int, template: str, inner_size: int = 2048) -> Files:
     return {name: json.dumps(value).encode() for name, value in texts.items()} | weights
 
 
+def sharded(files: Files) -> Files:
+    """Splits the weights of a `llama` into a file for each layer, and one for the rest."""
+    data = files["model.safetensors"]
+    start = 8 + struct.unpack_from("<Q", data)[0]
+    shards: dict[str, tuple[dict[str, object], bytearray]] = {}
+    places = {}
+    for name, entry in json.loads(data[8:start]).items():
+        number = 2 + int(name.split(".")[2]) if ".layers." in name else 1
+        places[name] = f"model-{number:05}-of-00007.safetensors"
+        header, body = shards.setdefault(places[name], ({}, bytearray()))
+        first, last = entry["data_offsets"]
+        header[name] = entry | {"data_offsets": [len(body), len(body) + last - first]}
+        body += data[start + first:start + last]
+    result = {name: own for name, own in files.items() if name != "model.safetensors"}
+    for name, (header, body) in shards.items():
+        head = json.dumps(header).encode()
+        result[name] = struct.pack("<Q", len(head)) + head + body
+    return result | {"model.safetensors.index.json": json.dumps({"weight_map": places}).encode()}
+
+
 class Publisher(ThreadingHTTPServer):
     def __init__(self, address: str = "127.0.0.1") -> None:
         super().__init__((address, 0), Handler)

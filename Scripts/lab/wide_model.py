@@ -45,7 +45,7 @@ def metadata(layer_count: int, inner_size: int, hidden_size: int, head_count: in
 
 
 def write(path: Path, layer_count: int, inner_size: int, hidden_size: int = HIDDEN_SIZE,
-          head_count: int = 1, template: str = "") -> None:
+          head_count: int = 1, template: str = "", seed: int = 1) -> None:
     """By default, a layer takes 2 MiB, and 24 KiB more for each unit of `inner_size`."""
     vocabulary = [hidden_size, len(TOKENS)]
     shapes = {"token_embd": vocabulary, "output": vocabulary, "output_norm": [hidden_size]}
@@ -62,7 +62,7 @@ def write(path: Path, layer_count: int, inner_size: int, hidden_size: int = HIDD
     if template:
         fields.append(string("tokenizer.chat_template") + struct.pack("<I", 8) + string(template))
     header = b"GGUF" + struct.pack("<IQQ", 3, len(shapes), len(fields)) + b"".join(fields)
-    offset, noise = 0, random.Random(1)
+    offset, noise = 0, random.Random(seed)
     for name, shape in shapes.items():
         is_matrix = len(shape) == 2
         header += string(f"{name}.weight")

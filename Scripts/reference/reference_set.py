@@ -10,6 +10,7 @@ usage: reference_set.py DIRECTORY
     rerankers      the models of reference_rerankers.py, each with its results
     vision         the models of reference_vision.py, each with its results
     drafters       the models of reference_drafters.py, each with its results
+    folded         two of the random models, with a Hadamard transform folded in
     gradients      PEFT's gradients for some of the models above
 """
 
@@ -26,6 +27,7 @@ from typing import Any
 import reference_adapters as adapters
 import reference_drafters as drafters
 import reference_families as families
+import reference_folded as folded
 import reference_gradients as gradients
 import reference_llama_cpp as llama_cpp
 import reference_rerankers as rerankers
@@ -60,6 +62,7 @@ CONVERTED_ARCHITECTURES = [
     "xlm-roberta", "deepseek32-sparse", "glm5-sparse", "glm52", "qwen4exp", "nemotron-dense",
     "nemotron-published", "nemotron-nvfp4", "granite3-experts", "granite4-hybrid",
     "granite4-experts", "glm53-published", "deepseek4-published", "lfm2moe", "minimax3-published",
+    "lfm3",
 ]
 
 
@@ -274,6 +277,7 @@ def main() -> None:
     rerankers.write(root / "rerankers", corpus)
     vision.write(root / "vision", corpus)
     write_architectures(root / "architectures")
+    folded.write(root)
     drafters.write(root)
     gradients.write(root)
     adapters.write(root)

@@ -76,7 +76,10 @@ import Testing
         let named = Set(try rows().map(\.type))
         let quantised = ElementType.allCases.filter { $0.block.elementCount > 1 }
         #expect(quantised.filter { !ElementType.decodable.contains($0) } == [.q8_1])
-        #expect(quantised.filter { !named.contains($0) } == [.q8_1, .q8_K, .nvfp4, .q1_0, .q2_0])
+        #expect(
+            quantised.filter { !named.contains($0) } == [
+                .q8_1, .q8_K, .nvfp4, .q1_0, .q2_0, .pq2_0, .ptq1_0,
+            ])
     }
 
     @Test func `are stored unchanged by default`() throws {

@@ -20,6 +20,10 @@ struct AddressTests {
         ("owner/name/small/model.gguf", .file("small/model.gguf"), "main"),
         ("owner/name@v1.0", .any, "v1.0"),
         ("hf://owner/name@v1.0:Q8_0", .quantisation("Q8_0"), "v1.0"),
+        ("hf://models/owner/name", .any, "main"),
+        ("owner/name@refs/pr/3", .any, "refs/pr/3"),
+        ("owner/name@refs%2Fpr%2F3:Q8_0", .quantisation("Q8_0"), "refs/pr/3"),
+        ("hf://owner/name@refs/pr/3/small/model.gguf", .file("small/model.gguf"), "refs/pr/3"),
     ])
     func `names without a host`(
         text: String, choice: RepositoryAddress.Choice, revision: String

@@ -25,6 +25,14 @@ struct ChoiceTests {
         #expect(try names(.file("m-Q8_0-00002-of-00002.gguf"), files) == parts)
     }
 
+    @Test func `a model that is published whole and in parts is taken once`() throws {
+        let parts = ["m-Q8_0-00001-of-00002.gguf", "m-Q8_0-00002-of-00002.gguf"]
+        let both = listing("m-Q8_0.gguf", parts[0], parts[1], "m-Q8_0-00001-of-00003.gguf")
+        #expect(try names(.any, both) == parts)
+        #expect(try names(.file("m-Q8_0.gguf"), both) == ["m-Q8_0.gguf"])
+        #expect(try names(.any, listing("m-Q8_0.gguf", parts[0])) == ["m-Q8_0.gguf"])
+    }
+
     @Test func `a draft head is not taken for the model`() throws {
         let files = listing("m-UD-Q4_K_XL.gguf", "MTP/mtp-m-Q4_0.gguf", "eagle3-m-Q8_0.gguf")
         #expect(try names(.any, files) == ["m-UD-Q4_K_XL.gguf"])

@@ -38,14 +38,16 @@ import Testing
 
     @Test func `a name that is taken is refused, and the same model is not another`() throws {
         let mesh = try ProcessMesh(named: "names")
-        let file = try TinyModelFile().write(in: mesh)
+        var file = try TinyModelFile().write(in: mesh)
         let store = ["--data", mesh.data(1)]
         func add(_ name: String) throws -> TestProcess.Outcome {
             try mesh.run(["model", "import", file, "--name", name] + store)
         }
         #expect(try add("one").code == 0)
         #expect(try add("one").code == 0)
-        _ = try TinyModelFile(usesQ8: true).write(in: mesh)
+        let elsewhere = try ProcessMesh(named: "other-names")
+        defer { withExtendedLifetime(elsewhere) {} }
+        file = try TinyModelFile(usesQ8: true).write(in: elsewhere)
         let second = try add("one")
         #expect(second.code == 1 && second.output.contains("model named 'one' already exists"))
         #expect(try add("two").code == 0)

@@ -119,11 +119,24 @@ import Wire
         #expect(info.field("architecture") == "\"llama\"" && info.field("license") == "\"none\"")
     }
 
+    @Test func `a changed file updates the model that was imported from its path`() throws {
+        let mesh = try ProcessMesh(named: "own-update")
+        let runs = try [2, 3].map { count in
+            let file = try TinyModelFile(layerCount: count).write(in: mesh)
+            return try mesh.run(["model", "import", file, "--name", "one", "--data", mesh.data(1)])
+        }
+        #expect(runs.map(\.code) == [0, 0] && runs[1].output.contains("Updated one"), "\(runs)")
+        let info = try mesh.run(["model", "info", "one", "--json", "--data", mesh.data(1)])
+        #expect(info.field("layers") == "3")
+    }
+
     @Test func `a model of another size can't take a name that is taken`() throws {
         let mesh = try ProcessMesh(named: "names")
         let store = ["--data", mesh.data(1)]
+        let elsewhere = try ProcessMesh(named: "other-names")
+        defer { withExtendedLifetime(elsewhere) {} }
         for (count, code) in [(2, Int32(0)), (3, 1), (2, 0)] {
-            let file = try TinyModelFile(layerCount: count).write(in: mesh)
+            let file = try TinyModelFile(layerCount: count).write(in: code == 0 ? mesh : elsewhere)
             let run = try mesh.run(["model", "import", file, "--name", "one"] + store)
             #expect(run.code == code && (code == 0 || !run.output.contains("pieces")), "\(run)")
         }

@@ -8,7 +8,7 @@ import Wire
 /// Imports tiny models in the GGUF types that older nodes can't run as they are.
 @Suite(.serialized, .built("bored")) struct QuantizedImportTests {
     /// Each type's GGML number, and the start of the digest that release 5b98b29 gives its model.
-    /// That release can't import the last two.
+    /// That release can't import the last four.
     private static let types: [(name: String, number: UInt32, digest: String)] = [
         ("MXFP4", 39, "f79600555604"), ("Q4_1", 3, "1f483ae92531"), ("Q5_0", 6, "1c4325d62dfd"),
         ("Q5_1", 7, "49ca87ff5c06"), ("Q2_K", 10, "1a26bbaacd86"),
@@ -18,7 +18,7 @@ import Wire
         ("IQ2_XS", 17, "590b819dd232"), ("IQ2_S", 22, "e8ceace1cc2f"),
         ("IQ1_S", 19, "850427e0a98a"), ("IQ1_M", 29, "3cdec242ba3a"), ("TQ1_0", 34, "7fed9ab343b2"),
         ("TQ2_0", 35, "9fa3a97e1f1b"),
-        ("Q1_0", 41, ""), ("Q2_0", 42, ""),
+        ("Q1_0", 41, ""), ("Q2_0", 42, ""), ("PQ2_0", 142, ""), ("PTQ1_0", 143, ""),
     ]
 
     private func model(_ name: String, expertCount: Int = 0) throws -> TinyModelFile {
@@ -50,7 +50,7 @@ import Wire
         let compact = try bring(file, mesh, to: mesh.data(1))
         let byteCount = try #require(compact.field("bytes").flatMap { Int($0) })
         #expect(byteCount <= model.bytes.count * 11 / 10)
-        #expect(try manifestVersion(in: mesh.data(1)) == 3)
+        #expect(try manifestVersion(in: mesh.data(1)) == (name.hasPrefix("P") ? 8 : 3))
 
         let compatible = try bring(file, mesh, to: mesh.data(2), ["--compatible"])
         let digest = try #require(Self.types.first { $0.name == name }).digest

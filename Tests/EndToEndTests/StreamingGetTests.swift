@@ -51,13 +51,14 @@ import Testing
     }
 
     /// Checks that a download gave the same model as importing its files, and left nothing else but
-    /// its origin.
+    /// what it knows of its source.
     private func expectImport(_ run: TestProcess.Outcome) throws {
         let imported = try mesh.run(["model", "import", source, "--json", "--data", mesh.data(2)])
         #expect(run.code == 0 && imported.code == 0, "\(run.output) \(imported.output)")
         #expect(run.field("digest") == imported.field("digest"))
         let lists = try [data, mesh.data(2)].map {
-            try TestProcess.shell("cd \($0); find models ! -name '*.origin' | sort")
+            try TestProcess.shell(
+                "cd \($0); find models ! -name '*.origin' ! -name '*.inputs' | sort")
         }
         #expect(lists[0].output == lists[1].output)
         #expect(unsafe access(data + "/downloads", F_OK) != 0)

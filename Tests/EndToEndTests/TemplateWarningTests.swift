@@ -4,6 +4,13 @@ import Testing
 
 /// Tests that the commands which read a model's files say when they don't use its chat template.
 @Suite(.built("bored")) struct TemplateWarningTests {
+    @Test func `an import says that a model has no template`() throws {
+        let mesh = try ProcessMesh(named: "no-template")
+        let file = try TinyModelFile().write(in: mesh)
+        let run = try mesh.run(["model", "import", file, "--data", mesh.clientData])
+        #expect(run.code == 0 && run.output.contains("chats use plain text without roles"))
+    }
+
     @Test func `every command that takes a path reports a template that is too long`() throws {
         let mesh = try ProcessMesh(named: "long-template")
         let template = String(repeating: "a", count: Limits.chatTemplateByteCount + 1)

@@ -11,12 +11,12 @@ import Transformers
         "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",
         "gemma4-e", "gemma4-moe", "ministral3", "granite", "olmo3", "smollm3", "lfm2",
         "glm52", "qwen4", "qwen4-moe", "nemotron", "granite4-experts", "glm53", "deepseek4",
-        "lfm2moe", "minimax3-published",
+        "lfm2moe", "minimax3-published", "lfm3", "qwen35-folded",
     ]
     /// The families with recurrent layers or sparse attention, whose state is unusual.
     static let statefulNames = [
         "qwen35", "qwen35moe", "lfm2", "glm52", "qwen4-moe", "nemotron", "glm53", "deepseek4",
-        "minimax3-published",
+        "minimax3-published", "lfm3",
     ]
 
     /// The families that also run with a q8 cache.

@@ -10,10 +10,13 @@ extension ReferenceModels {
         return (try LocalModel(shape: shape, pieces: pieces), Array(pieces.dropFirst()))
     }
 
-    /// - Parameter name: A model's name, which may be followed by a quantization.
+    /// - Parameter name: A model's name, which may be followed by a quantization or `-folded`.
     static func pieces(ofRandom name: String) throws -> (shape: ModelShape, pieces: [[UInt8]]) {
         let family = name.split(separator: "-Q")[0]
-        let file = "random/rand-\(family)/rand-\(name)\(family == name ? "-F16" : "").gguf"
+        let folded = "folded/\(name.replacing("-folded", with: "")).gguf"
+        let file =
+            name.hasSuffix("-folded")
+            ? folded : "random/rand-\(family)/rand-\(name)\(family == name ? "-F16" : "").gguf"
         let builder = try PieceBuilder(
             try contains(file) ? gguf(file) : MadeModels.checkpoints(MadeModels.path(name))[0])
         return (builder.shape, try (0...builder.shape.layerCount).map { try builder.build($0) })

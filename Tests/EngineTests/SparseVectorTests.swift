@@ -26,7 +26,9 @@ import Wire
         indexer.reusingLayers = [false, true, true]
         let reusing = try ModelShape(decoding: vectors["shapeWithReusingLayers"])
         #expect(reusing.attention.indexer == indexer && reusing.rowSize == 64 + 16)
-        for name in ["WithoutParts", "WithUnknownPart", "WithReusingFirstLayer"] {
+        for name in [
+            "WithoutParts", "WithUnknownPart", "WithReusingFirstLayer", "WithPartialBlock",
+        ] {
             let bytes = try vectors["invalidShape" + name]
             #expect(throws: ModelError.self) { try ModelShape(decoding: bytes) }
         }
@@ -59,6 +61,15 @@ import Wire
         let indexer = try #require(try ModelShape(decoding: manifest.shape).attention.indexer)
         #expect(manifest.version == 7 && manifest.visionIndex == nil)
         #expect(indexer.keys == .separate && indexer.fullLayers == [true, false, false])
+    }
+
+    @Test func `manifests of versions 8 and 9 have a Hadamard transform`() throws {
+        var folding = ModelShape.Folding(blockSize: 32, signs: [Array(0..<8), Array(0..<12)])
+        (folding.coversHead, folding.coversEmbedding) = (true, true)
+        let manifest = try ModelManifest(decoding: vectors["manifestWithTransform"])
+        #expect(try ModelShape(decoding: manifest.shape).folding == folding)
+        let seeing = try ModelManifest(decoding: vectors["manifestWithTransformAndEncoder"])
+        #expect(manifest.visionIndex == nil && seeing.visionIndex == 4)
     }
 
     @Test func `manifests of versions 5 and 6 are read`() throws {

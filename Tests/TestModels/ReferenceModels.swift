@@ -36,11 +36,11 @@ public enum ReferenceModels {
     }
 
     /// The sorted, relative paths of the reference models' GGUF files. Those of `architectures`,
-    /// `drafters`, `rerankers` and `vision` are separate sets, and are left out.
+    /// `drafters`, `folded`, `rerankers` and `vision` are separate sets, and are left out.
     public static func ggufFiles() throws -> [String] {
         try FileManager.default.subpathsOfDirectory(atPath: folder + "/")
             .filter { path in
-                let others = ["architectures/", "drafters/", "rerankers/", "vision/"]
+                let others = ["architectures/", "drafters/", "folded/", "rerankers/", "vision/"]
                 return path.hasSuffix(".gguf") && !others.contains(where: path.hasPrefix)
             }.sorted()
     }

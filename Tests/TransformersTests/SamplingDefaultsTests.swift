@@ -40,6 +40,26 @@ struct SamplingDefaultsTests {
         #expect(SamplingDefaults(try GGUFBuilder.llama().open()).isEmpty)
     }
 
+    @Test func `suppressed tokens are read from both of their fields`() throws {
+        let advice = try Self.advice(
+            inFolder: #"{"suppress_tokens": [3, 1, 3], "bad_words_ids": [[2], [0, 1]]}"#)
+        #expect(advice.suppressedIDs == [1, 2, 3] && !advice.isEmpty)
+        #expect(throws: CheckpointError.self) {
+            try Self.advice(inFolder: #"{"suppress_tokens": "all"}"#)
+        }
+    }
+
+    @Test func `settings that would change a response are named, unless they are off`() throws {
+        var builder = DirectoryBuilder()
+        let text = """
+            {"num_beams": 4, "typical_p": 1.0, "no_repeat_ngram_size": 3, "use_cache": true,
+             "bad_words_ids": [[0, 1]], "begin_suppress_tokens": [], "novel": 7, "max_length": 9}
+            """
+        builder.others = [("generation_config.json", text)]
+        let names = try builder.open().unsupportedSettings
+        #expect(names.sorted() == ["bad_words_ids", "no_repeat_ngram_size", "novel", "num_beams"])
+    }
+
     @Test func `advice that no request could follow is left out`() throws {
         let advice = try Self.advice(
             inFolder: """

@@ -1,4 +1,4 @@
-"""Writes sparse-models.json: shapes of version 4 and manifests of versions 5 to 7, built from the
+"""Writes sparse-models.json: shapes of version 4 and manifests of versions 5 to 9, built from the
 text of the model format and of Protocol.md. `Tests/EngineTests/SparseVectorTests.swift` reads them.
 """
 
@@ -15,10 +15,10 @@ def varints(*numbers: int) -> bytes:
 
 def shape(
     parts: int, fields: bytes, second: bytes = u32(0), options: int = 1, cached_heads: int = 4,
-    experts: bytes = bytes(2), base: float = 10_000,
+    experts: bytes = bytes(2), base: float = 10_000, inner: int = 172,
 ) -> bytes:
     """The example of "Shape" without its divisors, as version 4 with the given further parts."""
-    counts = varints(3, 64, 172, 8, cached_heads, 8, 100, 128)
+    counts = varints(3, 64, inner, 8, cached_heads, 8, 100, 128)
     rotation = struct.pack("<f", base) + bytes(2) + struct.pack("<2f", 0, 1) + bytes(2)
     rest = struct.pack("<4f", 0, 0, 0, 1) + bytes(1) + experts
     first = b"\x04\x01" + u32(options) + counts + struct.pack("<f", 1e-5) + rotation + rest
@@ -27,7 +27,8 @@ def shape(
 
 def manifest(version: int, *others: bytes) -> bytes:
     """Three layers, followed by the pieces whose roots are the hashes of `others`."""
-    model = varints(3, 64) + blob(BY_HEAD) if version == 7 else varints(3, 80) + blob(REUSING)
+    own = {7: BY_HEAD, 8: FOLDED, 9: FOLDED}.get(version)
+    model = varints(3, 64) + blob(own) if own else varints(3, 80) + blob(REUSING)
     head = bytes([version, 1]) + blob(b"sparse") + blob(b"none") + model
     names = [b"ends", b"0", b"1", b"2", *others]
     return head + b"".join(varint(100 + len(name)) + blake(name, "bored piece") for name in names)
@@ -54,7 +55,12 @@ KIMI_DELTA = shape(
     bit_set(5, 8), struct.pack("<f", -5),
     second=u32(bit_set(12, 13)) + varint(4) + b"\x05" + varints(2, 2, 16))
 BY_HEAD = shape(bit_set(1, 20), varints(4, 8, 16, 4) + b"\x01")
+SIGNS = varint(2) + blob(bytes(range(8))) + blob(bytes(range(12)))
+FOLDED = shape(bit_set(21), varint(32) + b"\x03" + SIGNS, inner=96)
 VECTORS = {
+    "invalidShapeWithPartialBlock": shape(bit_set(21), varint(64) + b"\x03" + SIGNS, inner=96),
+    "manifestWithTransform": manifest(8),
+    "manifestWithTransformAndEncoder": manifest(9, b"vision"),
     "shapeWithMamba": MAMBA,
     "shapeWithCompressedAttention": COMPRESSED,
     "shapeWithKimiDelta": KIMI_DELTA,

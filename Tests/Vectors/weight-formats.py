@@ -24,7 +24,7 @@ FORMATS = {
     "IQ2_XXS": (256, 66, 32, [0]), "IQ2_XS": (256, 74, 16, [0]), "IQ2_S": (256, 82, 16, [0]),
     "IQ1_S": (256, 50, 32, [0]), "IQ1_M": (256, 56, 16, [54]), "TQ1_0": (256, 54, 32, [52]),
     "TQ2_0": (256, 66, 32, [64]), "Q1_0": (128, 18, 32, [0]), "Q2_0": (64, 18, 32, [0]),
-    "NVFP4": (64, 40, 16, []),
+    "NVFP4": (64, 40, 16, []), "PQ2_0": (128, 34, 32, [0]), "PTQ1_0": (128, 28, 32, [26]),
 }
 DOUBLED_E2M1 = [0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12]
 LEVELS = [-127, -104, -83, -65, -49, -35, -22, -10, 1, 13, 25, 38, 53, 69, 89, 113]
@@ -120,7 +120,13 @@ def weight(kind, block, i):
             return two(0) - 1, half(64), 0.0
         case "Q1_0":
             return 2 * field(2, i, 1) - 1, half(0), 0.0
-        case "Q2_0":
+        case "PTQ1_0":
+            at, digit = (
+                (i % 16, h) if i < 80 else (16 + i % 8, e - 10) if i < 120
+                else (24 + i % 2, i // 2 - 60)
+            )
+            return block[at] * 3**digit % 256 * 3 // 256 - 1, half(26), 0.0
+        case "Q2_0" | "PQ2_0":
             return field(2, 2 * i, 2) - 1, half(0), 0.0
         case "NVFP4":
             stored = torch.tensor(field(4 + h, 0, 7), dtype=torch.uint8).view(torch.float8_e4m3fn)
@@ -153,6 +159,11 @@ def panel_block(kind, blocks):
     """One block of a panel, from the blocks of its first outputs."""
     size = FORMATS[kind][1]
     blocks = blocks + [bytes(size)] * (32 - len(blocks))
+    if kind == "PQ2_0":
+        return b"".join(block[:2] for block in blocks) + bytes(
+            sum((block[2 + 4 * word + n] >> 2 * j & 3) << 2 * n for n in range(4))
+            for word in range(8) for block in blocks for j in range(4)
+        )
     if size % 4:
         at = FORMATS[kind][3][0]
         blocks = [block[:at] + block[at + 2 :] + block[at : at + 2] for block in blocks]
@@ -161,6 +172,10 @@ def panel_block(kind, blocks):
 
 def check(kind, blocks, values):
     """Compares with the gguf library, whose NVFP4 blocks lack the matrix's scale."""
+    if kind == "PTQ1_0":
+        return  # The library lacks this format. Its digits are read as those of TQ1_0.
+    if kind == "PQ2_0":
+        kind, blocks = "Q2_0", [b[:2] + b[at : at + 16] for b in blocks for at in (2, 18)]
     skipped = 4 if kind == "NVFP4" else 0
     data = numpy.frombuffer(b"".join(block[skipped:] for block in blocks), dtype=numpy.uint8)
     theirs = gguf.quants.dequantize(data, gguf.GGMLQuantizationType[kind])
@@ -229,6 +244,6 @@ if __name__ == "__main__":
     books = {
         name: [" ".join(map(str, entry)) for entry in book] for name, book in CODEBOOKS.items()
     }
-    vectors = [vector(seeded, kind) for kind in FORMATS if kind != "NVFP4"] + [float8_vector(seeded)]
-    vectors.append(vector(seeded, "NVFP4"))
+    vectors = [vector(seeded, kind) for kind in list(FORMATS)[:-3]] + [float8_vector(seeded)]
+    vectors += [vector(seeded, kind) for kind in list(FORMATS)[-3:]]
     print(json.dumps({"quantized": vectors, "codebooks": books}, indent=0))

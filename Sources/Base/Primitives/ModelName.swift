@@ -58,7 +58,7 @@ public enum ModelName {
     public static func withoutSite(_ source: String) -> String {
         var name = String(source.trimmingSpaces)
         let sites = ["huggingface.co/", "hf.co/"]
-        for prefix in ["hf://"] + sites.map({ "https://" + $0 }) + sites
+        for prefix in ["hf://models/", "hf://"] + sites.map({ "https://" + $0 }) + sites
         where name.lowercased().hasPrefix(prefix) {
             name.removeFirst(prefix.count)
         }

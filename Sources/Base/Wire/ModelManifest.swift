@@ -39,14 +39,15 @@ public struct PieceEntry: Hashable, Sendable {
 public struct ModelManifest: Hashable, Sendable {
     /// The supported versions of the model manifest format. Nodes drop manifests of later versions,
     /// and so ignore models whose layers they can't compute. Version 2 marks newer architectures,
-    /// version 3 newer weight formats, version 5 a shape of version 4, and version 7 MiniMax M3.
-    /// A vision encoder makes versions 1 to 3 version 4, and version 5 version 6.
-    public static let versions: ClosedRange<UInt8> = 1...7
+    /// version 3 newer weight formats, version 5 a shape of version 4, version 7 MiniMax M3, and
+    /// version 8 the architectures, transforms and formats that came after it. A vision encoder
+    /// makes versions 1 to 3 version 4, version 5 version 6, and version 8 version 9.
+    public static let versions: ClosedRange<UInt8> = 1...9
     public static let visionVersion: UInt8 = 4
 
     /// Returns the version of a model with a vision encoder, given its version without one.
     public static func visionVersion(of version: UInt8) -> UInt8 {
-        version <= visionVersion ? visionVersion : 6
+        version <= visionVersion ? visionVersion : version < 8 ? 6 : 9
     }
 
     private static func hasVision(_ version: UInt8) -> Bool {

@@ -133,6 +133,9 @@ SCALE_OF(MXFP4) {
     return float_of_bits(larger((e - 1u) << 23, (e + 1u) << 21));
 }
 
+EACH_QUAD_OF(PQ2_0, bits_of_bytes(word_at(b, HALVES + (2 * g + t / 4) * WORDS), t % 4 * 2, 2))
+SCALE_OF(PQ2_0) { return half_at(b, 0); }
+
 // MARK: formats with interleaved GGML blocks
 
 /// Reads word `index` of a GGML block. If the block's size is not a multiple of four, its Float16
@@ -209,6 +212,9 @@ SCALE_OF(NVFP4) {
 /// Extracts base-3 digit `index` from each byte. A byte is a fraction of 256, so multiplying it by
 /// three shifts the next digit out. Alternate bytes go separately, to leave room for the carries.
 INLINE lanes_u ternary_digits(lanes_u bytes, int index) {
+#ifdef TERNARY_DIGITS
+    if (__builtin_constant_p(index)) return TERNARY_DIGITS(bytes, index);
+#endif
     uint32_t power = (uint32_t)(0x511B090301ul >> 8 * index) & 255u, alternate = 0x00FF00FFu;
     lanes_u even = (bytes & alternate) * power & alternate;
     lanes_u odd = (bytes >> 8 & alternate) * power & alternate;
@@ -223,6 +229,19 @@ INLINE lanes_u ternary_quad(panel_block b, int n) {
 
 EACH_QUAD_OF(TQ1_0, ternary_quad(b, 8 * g + t))
 SCALE_OF(TQ1_0) { return scale_after(b, 13); }
+
+/// Reads quad n of a PTQ1_0 block: 16 bytes of five digits, 8 more of five, then 2 of four.
+INLINE lanes_u short_ternary_quad(panel_block b, int n) {
+    if (n < 20) return ternary_digits(word(b, n % 4), n / 4);
+    if (n < 30) return ternary_digits(word(b, 4 + n % 2), n / 2 - 10);
+    // Copies of the two bytes that are one digit ahead complete the quad.
+    lanes_u first = word(b, 6) & 0xFFu, second = word(b, 6) & 0xFF00u;
+    lanes_u ahead = ((first + first + first) & 0xFFu) | (second + second + second);
+    return ternary_digits(first | second | ahead << 16, 2 * (n - 30));
+}
+
+EACH_QUAD_OF(PTQ1_0, short_ternary_quad(b, 8 * g + t))
+SCALE_OF(PTQ1_0) { return float_of_half(word(b, 6) >> 16); }
 
 EACH_QUAD_OF(TQ2_0, two_bits(b, 0, g, t))
 SCALE_OF(TQ2_0) { return scale_after(b, 16); }

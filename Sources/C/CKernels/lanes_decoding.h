@@ -81,5 +81,20 @@ INLINE lanes_u gather(panel_block b, const uint32_t *table, lanes_u index) {
     return entries;
 }
 
+/// `ternary_digits` for a constant index, in byte arithmetic, which needs no room for carries.
+INLINE lanes_u ternary_bytes(lanes_u word, const int index) {
+    lanes_bytes bytes = (lanes_bytes)word;
+    UNROLLED for (int i = 0; i < index; i++) {
+        lanes_bytes twice = bytes + bytes;
+#ifdef __x86_64__
+        // Otherwise the additions become a multiplication, which x86 lacks for bytes.
+        __asm__("" : "+v"(twice));
+#endif
+        bytes += twice;
+    }
+    return (lanes_u)(bytes > 170 ? (lanes_bytes)2 : bytes > 85 ? (lanes_bytes)1 : (lanes_bytes)0);
+}
+#define TERNARY_DIGITS ternary_bytes
+
 #include "codebooks.h"
 #include "decoders.h"

@@ -78,8 +78,9 @@ struct pass {
 };
 
 /// Returns how many groups a pass unrolls. In Q2_K and Q3_K, that makes the shifts constant, and a
-/// variable shift takes two instructions on x86.
+/// variable shift takes two instructions on x86. In PTQ1_0, each group has a layout of its own.
 INLINE int unrolled_groups(const int format) {
+    if (format == BORED_PTQ1_0) return 4;
     if (LANES < 8) return 1;
     return format == BORED_Q2_K ? 4 : format == BORED_Q3_K ? 8 : 1;
 }

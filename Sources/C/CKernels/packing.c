@@ -71,6 +71,15 @@ static void pack_q6_k(const uint8_t *block, size_t lane, uint8_t *target) {
     }
 }
 
+static void pack_pq2(const uint8_t *block, size_t lane, uint8_t *target) {
+    memcpy(target + 2 * lane, block, 2);
+    // Each of a block's bytes is a quad. Four quads share a word, with a byte for each input.
+    for (size_t quad = 0; quad < 32; quad++)
+        for (size_t j = 0; j < QUAD; j++)
+            target[HALVES + quad / 4 * WORDS + 4 * lane + j] |=
+                (uint8_t)((block[2 + quad] >> 2 * j & 3u) << quad % 4 * 2);
+}
+
 static void pack_f8(const uint8_t *block, size_t lane, uint8_t *target) {
     memcpy(target + 4 * lane, block, 4);
     for (size_t i = 0; i < F8_INPUTS; i++) target[WORDS + i * ROW_OF_BYTES + lane] = block[4 + i];
@@ -127,6 +136,7 @@ void bored_pack(
             case BORED_Q5_K: pack_q4_k(block, lane, target, 1); break;
             case BORED_Q6_K: pack_q6_k(block, lane, target); break;
             case BORED_MXFP4: pack_mxfp4(block, lane, target); break;
+            case BORED_PQ2_0: pack_pq2(block, lane, target); break;
             case BORED_F8_E4M3: pack_f8(block, lane, target); break;
             default: interleave(shape, block, lane, target); break;
             }

@@ -6,7 +6,9 @@ import MeshSession
 import Platform
 import Primitives
 import Runtime
+import Store
 import TextGeneration
+import Wire
 
 /// Takes a request from the name of its model to tokenized prompts that wait for their turn.
 extension AnswerLoop {
@@ -32,6 +34,19 @@ extension AnswerLoop {
         let used = usedModels
         let outcome = models.want(name, for: id, isInUse: { used.contains($0) }, &session.loop)
         if let id, let outcome { read(id, outcome) }
+    }
+
+    /// The model of the fleet's policy for a request that names none. Nil if the usual default will
+    /// do: one that the policy lists, or for the owner any but the built-in model.
+    func offeredModel(insteadOf usual: String, for id: ClientRequestID?) -> String? {
+        let account = id.flatMap { requests[$0]?.account }
+        guard account != nil || usual == EmbeddedModel.name else { return nil }
+        let store = settings.session.store
+        let offered = session.loop.node.policyModels.compactMap {
+            session.loop.node.manifest($0)?.manifest ?? store.model($0)?.manifest
+        }.map { ModelTraits($0, chatTemplate: nil) }
+        guard offered.model(meantBy: usual) == nil else { return nil }
+        return offered.first { $0.generatesText && account?.mayUse($0) != false }?.name
     }
 
     /// Takes the result of opening a model from the store, and continues or fails the requests that

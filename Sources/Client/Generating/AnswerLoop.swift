@@ -75,7 +75,9 @@ struct AnswerLoop: ~Copyable {
                 models.close(model, &session.loop)
             }
             advanceDrafts()
-            for (id, name) in defaults.takeDecided(session.loop.node) { want(name, for: id) }
+            for (id, name) in defaults.takeDecided(session.loop.node) {
+                want(offeredModel(insteadOf: name, for: id) ?? name, for: id)
+            }
             if !names.waiting.isEmpty, !names.isLearning(&session.loop) {
                 for (id, name) in exchange(&names.waiting, with: []) { want(name, for: id) }
             }

@@ -48,7 +48,7 @@ public final class TextModel: Sendable {
             var model = try TokenizerModel(decoding: ends.tokenizerBytes)
             if let chatTemplate { (model.chatTemplate, model.toolTemplate) = (chatTemplate, nil) }
             tokenizer = try Tokenizer(model)
-            template = ChatTemplate(model)
+            template = ChatTemplate(model, hasLayerInputs: shape.layerInputSize > 0)
             infillTokens = InfillTokens(model)
             needsTypedParts =
                 model.chatTemplate?.contains("image") == true && template?.needsTypedParts == true

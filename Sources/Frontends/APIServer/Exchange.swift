@@ -88,6 +88,7 @@ struct Exchange {
         switch event {
         case .began(let answer, let beginning) where answer % answersPerPrompt == 0:
             meter?.report(ServedTokens(inputCount: beginning.promptTokenCount))
+            if beginning.model.lacksTemplate { headers["X-Chat-Template"] = "none" }
         case .ended(let answer, var end):
             openCount -= 1
             let cached = answer % answersPerPrompt == 0 ? end.cachedTokenCount : 0

@@ -679,7 +679,8 @@ extension AnswerSettings {
             let stored = store.models(matching: model.digest).first(where: { $0.isComplete[0] }),
             let tokens = try? TextModel.tokenizerModel(of: stored.manifest, store: store)
         else { return model }
-        let template = chatTemplates.source(for: stored.manifest, in: store) ?? tokens.chatTemplate
+        let template =
+            chatTemplates.source(for: stored.manifest, in: store) ?? tokens.effectiveTemplate
         var traits = ModelTraits(stored.manifest, chatTemplate: template)
         (traits.origin, traits.usableContextLength) = (model.origin, model.usableContextLength)
         traits.aliases = model.aliases

@@ -16,6 +16,8 @@ public struct DownloadError: Error, Hashable, Sendable, CustomStringConvertible 
     /// Whether a download failed because the server was unreachable, in which case a local copy of
     /// the model may be used instead.
     public let isOutOfReach: Bool
+    /// Whether the download failed before it had the repository's list of files.
+    public internal(set) var isOfListing = false
 
     init(_ sentence: String, isOutOfReach: Bool = false) {
         description = sentence

@@ -19,6 +19,8 @@ struct Explanation {
     var isAnonymous = false
     /// The HTTP proxy environment variables that are set, such as `https_proxy`, with their values.
     var proxies: [(name: String, value: String)]
+    /// Whether `site` is a host to which the hub has redirected.
+    var isStorage = false
 
     func error(_ answer: ServerAnswer) -> DownloadError {
         if let code = answer.fileError { return .cannot("write the file", code) }
@@ -28,12 +30,22 @@ struct Explanation {
                     + "\(proxies.first?.name ?? "https_proxy") as http://NAME:PASSWORD@HOST:PORT.")
         }
         if answer.proxyStatus != 0 {
+            let host = answer.storageHost ?? site
             return DownloadError(
-                "The proxy refused to connect to \(site) (status \(answer.proxyStatus)). Ask its "
+                "The proxy refused to connect to \(host) (status \(answer.proxyStatus)). Ask its "
                     + "administrator, or add the host to no_proxy.")
         }
-        let isEndless = answer.code == 47
-        return answer.status < 300 || isEndless ? unreached(answer) : refused(answer)
+        var failed = self
+        // Refusals by the hub itself, and redirect loops, are the hub's.
+        if let host = answer.storageHost, host != Self.host(of: site), answer.code != 47,
+            !(400...499).contains(answer.status)
+        {
+            (failed.site, failed.isStorage) = (
+                "\(host) (which stores the files of \(subject))", true
+            )
+        }
+        return answer.status < 300 || answer.isRedirectUnanswered
+            ? failed.unreached(answer) : failed.refused(answer)
     }
 
     /// A message that tells the user that a download is waiting out the server's rate limit; nil if
@@ -57,6 +69,10 @@ struct Explanation {
                     + "\(proxy.name).")
         }
         switch answer.code {
+        case 6 where isStorage, 7 where isStorage, 28 where isStorage:
+            return DownloadError(
+                "Can't reach \(site). Check that no firewall or proxy blocks that host, and run "
+                    + "the same command again to resume.", isOutOfReach: true)
         case 6:
             return DownloadError(
                 "Can't resolve \(site). Check the host name and your internet connection.",

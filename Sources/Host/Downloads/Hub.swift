@@ -98,7 +98,11 @@ final class Hub {
             if RetryPolicy.verdict(on: answer) == .succeeded { return body }
             guard let pause = RetryPolicy.metadataPause(after: answer, attemptCount: attemptCount)
             else { throw explanation.error(answer) }
-            if let sentence = explanation.sentence(aboutPause: pause) { note(sentence) }
+            if RetryPolicy.verdict(on: answer) == .busy,
+                let sentence = explanation.sentence(aboutPause: pause)
+            {
+                note(sentence)
+            }
             sleep(UInt32(pause.seconds.rounded(.up)))
         }
     }

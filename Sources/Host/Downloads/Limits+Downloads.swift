@@ -45,6 +45,8 @@ extension Limits {
     public static let remoteHeaderByteCount = 256 * 1_024 * 1_024
     /// The maximum number of a repository's quantizations that are inspected and compared.
     public static let comparedQuantizationCount = 48
+    /// How many small GGUF files of a repository may turn out to be no models.
+    static let doubtedFileCount = 16
     /// The maximum size of a Hugging Face repository's file listing. Larger responses are rejected.
     public static let listingByteCount = 64 * 1_024 * 1_024
     /// The maximum length of a Hugging Face owner, repository name or revision. Longer ones are

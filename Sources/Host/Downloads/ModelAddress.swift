@@ -14,6 +14,9 @@ public enum ModelAddress: Hashable, Sendable {
     /// - Parameter endpoint: the server for names without a host. It may include a path.
     public init(_ text: String, endpoint: String?) throws(DownloadError) {
         var text = text.trimmed[...]
+        if text.hasPrefix("hf://models/"), text.count(where: { $0 == "/" }) > 3 {
+            text = text.dropFirst("hf://models/".count)
+        }
         if text.hasPrefix("hf://") { text = text.dropFirst(5) }
         guard !text.isEmpty, !text.contains(where: \.isWhitespace) else { throw Self.wrong(text) }
         let lowercased = text.lowercased()
@@ -93,6 +96,11 @@ public struct RepositoryAddress: Hashable, Sendable {
         guard words.count > 1 else { throw ModelAddress.wrong(text) }
         var second = words[1]
         var rest = Array(words.dropFirst(2))
+        // The revision of a pull request or a conversion has three parts, as in refs/pr/3.
+        if second.hasSuffix("@refs"), rest.count > 1 {
+            second = ([second] + rest.prefix(2)).joined(separator: "/")[...]
+            rest.removeFirst(2)
+        }
         // Everything after a colon is the selector, including any slashes.
         if let colon = second.firstIndex(of: ":") {
             let choice = ([second[colon...].dropFirst()] + rest).joined(separator: "/")
@@ -101,7 +109,7 @@ public struct RepositoryAddress: Hashable, Sendable {
             self.choice = Self.choice(choice)
         }
         if let sign = second.firstIndex(of: "@") {
-            revision = String(second[sign...].dropFirst())
+            revision = second[sign...].dropFirst().percentDecoded
             second = second[..<sign]
         }
         name = "\(words[0])/\(second)"

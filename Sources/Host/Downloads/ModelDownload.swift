@@ -69,7 +69,9 @@ public final class ModelDownload {
     var timeLeft = TimeLeft.ofDownload
     /// The repository listing that was fetched last, so that a download after an inspection gets
     /// the same commit without a second request.
-    private var lastListing: (address: RepositoryAddress, listing: RepositoryListing)?
+    private(set) var lastListing: (address: RepositoryAddress, listing: RepositoryListing)?
+    /// For each GGUF model whose header was in doubt, whether it only serves another model.
+    var accessories: [GGUFModel: Bool] = [:]
     /// How many bytes covered the header of the GGUF model that was inspected last.
     private var headerByteCount = Limits.headerRequestByteCount
     /// The remote model that was opened last, with its weightless checkpoint and the byte range of
@@ -158,7 +160,7 @@ public final class ModelDownload {
             let listing = try listing(of: address, at: address.endpoint ?? hub.settings.endpoint)
             let all = GGUFModel.all(in: listing.files)
             guard allQuantizations, address.choice == .any, all.count > 1 else {
-                let choice = try ModelChoice(address.choice, from: listing)
+                let choice = try self.choice(address.choice, from: listing)
                 return [try remote(choice, named: text, address, listing)]
             }
             let name =
@@ -185,7 +187,7 @@ public final class ModelDownload {
                 "\(text) is not a Hugging Face repository. Upload the model to one.")
         }
         let listing = try listing(of: address, at: endpoint)
-        let choice = try ModelChoice(address.choice, from: listing)
+        let choice = try self.choice(address.choice, from: listing)
         let isWhole = choice.isFolder && address.choice == .any
         let file = choice.files.first { WeightFile.isOne($0.path[...]) }
         return "\(listing.name)@\(listing.commit)" + (isWhole ? "" : ":" + (file?.path ?? ""))
@@ -221,7 +223,7 @@ public final class ModelDownload {
     /// second; nil if they were too small to tell.
     public var headerBytesPerSecond: Double? { hub.bytesPerSecond }
 
-    private func remote(
+    func remote(
         _ choice: ModelChoice, named source: String, _ address: RepositoryAddress,
         _ listing: RepositoryListing
     ) throws(DownloadError) -> RemoteModel {
@@ -242,7 +244,7 @@ public final class ModelDownload {
             projector: projector,
             place: ([hub.settings.endpoint, HubSettings.standardEndpoint].contains(endpoint)
                 ? "" : endpoint + "/") + address.text, commit: listing.commit,
-            isFromCache: listing.isFromCache)
+            isFromCache: listing.isFromCache, paths: choice.files.map(\.path))
     }
 
     // MARK: repositories
@@ -250,7 +252,7 @@ public final class ModelDownload {
     private func fetchModel(_ address: RepositoryAddress) throws(DownloadError) -> DownloadedModel {
         let endpoint = address.endpoint ?? hub.settings.endpoint
         let listing = try listing(of: address, at: endpoint)
-        let choice = try ModelChoice(address.choice, from: listing)
+        let choice = try self.choice(address.choice, from: listing)
             .with(projectorChoice, from: listing)
         return try fetch(choice, of: listing, at: endpoint)
     }
@@ -315,9 +317,15 @@ public final class ModelDownload {
         throws(DownloadError) -> RepositoryListing
     {
         if let lastListing, lastListing.address == address { return lastListing.listing }
-        let listing = try fetchListing(of: address, at: endpoint)
-        lastListing = (address, listing)
-        return listing
+        do throws(DownloadError) {
+            let listing = try fetchListing(of: address, at: endpoint)
+            lastListing = (address, listing)
+            return listing
+        } catch {
+            var error = error
+            error.isOfListing = true
+            throw error
+        }
     }
 
     /// Fetches the repository's listing, falling back to the local Hugging Face cache when offline.

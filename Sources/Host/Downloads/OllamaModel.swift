@@ -24,35 +24,63 @@ public struct OllamaModel: Sendable {
         let words = parts.first?.split(separator: "/").map(String.init) ?? []
         guard parts.count <= 2, (1...2).contains(words.count) else { return nil }
         let tag = parts.dropFirst().first ?? "latest"
+        let place = Array((["library"] + words).suffix(2)) + [tag]
         for folder in Self.folders(environment) {
-            // What Ollama has from Hugging Face is found by its hash, and updated from there.
-            var paths = Files.list(folder + "/manifests").filter {
-                !ModelName.withoutSite($0 + "/").isEmpty
+            // Since 0.40, the older tree has only copies, of some of the models.
+            let manifests = ["manifests-v2", "manifests"].lazy.flatMap {
+                Self.paths(to: place, under: "\(folder)/\($0)")
             }
-            .map { "\(folder)/manifests/\($0)" }
-            for word in (["library"] + words).suffix(2) + [tag] {
-                paths = paths.flatMap { path in
-                    Files.list(path).filter { $0.lowercased() == word.lowercased() }.map {
-                        path + "/" + $0
-                    }
-                }
-            }
-            guard let text = paths.first.flatMap(Files.smallText),
-                let layers = try? JSONValue(parsing: Array(text.utf8))["layers"]?.array
+            guard let layers = manifests.compactMap({ Self.layers(at: $0, in: folder) }).first
             else { continue }
             let pairs = layers.compactMap { layer -> (String, String)? in
                 guard let kind = layer["mediaType"]?.string?.split(separator: ".").last,
-                    let digest = layer["digest"]?.string.flatMap({
-                        FileDigest(String($0.suffix(64)))
-                    })
+                    let path = Self.blob(of: layer, in: folder)
                 else { return nil }
-                return (String(kind), "\(folder)/blobs/sha256-\(digest.digits)")
+                return (String(kind), path)
             }
             name = (parts[0] + (tag == "latest" ? "" : ":" + tag)).lowercased()
             files = Dictionary(pairs) { first, _ in first }
             return
         }
         return nil
+    }
+
+    /// The manifests with these path components below any registry, whatever their case.
+    private static func paths(to place: [String], under tree: String) -> [String] {
+        // What Ollama has from Hugging Face is found by its hash, and updated from there.
+        let registries = Files.list(tree).filter { !ModelName.withoutSite($0 + "/").isEmpty }
+        return place.reduce(registries.map { "\(tree)/\($0)" }) { paths, word in
+            paths.flatMap { path in
+                Files.list(path).filter { $0.lowercased() == word.lowercased() }.map {
+                    path + "/" + $0
+                }
+            }
+        }
+    }
+
+    /// The layers of a manifest. A list of manifests, one for each of Ollama's runners, stands for
+    /// the downloaded one that has a GGUF file, preferably in llama.cpp's layout.
+    private static func layers(at path: String, in folder: String) -> [JSONValue]? {
+        func read(_ path: String?) -> JSONValue? {
+            path.flatMap(Files.smallText).flatMap { try? JSONValue(parsing: Array($0.utf8)) }
+        }
+        let manifest = read(path)
+        guard let list = manifest?["manifests"]?.array else { return manifest?["layers"]?.array }
+        let preferred = list.filter { $0["runner"]?.string == "llamacpp" }
+        let found = (preferred + list).compactMap {
+            read(blob(of: $0, in: folder))?["layers"]?.array
+        }
+        return found.first { layers in
+            layers.contains { layer in
+                layer["mediaType"]?.string?.hasSuffix(".model") == true
+                    && blob(of: layer, in: folder).flatMap(Files.byteCount) != nil
+            }
+        } ?? found.first
+    }
+
+    private static func blob(of entry: JSONValue, in folder: String) -> String? {
+        let digest = entry["digest"]?.string.flatMap { FileDigest(String($0.suffix(64))) }
+        return digest.map { "\(folder)/blobs/sha256-\($0.digits)" }
     }
 
     /// Throws unless every file has the hash that it is named after.
@@ -76,5 +104,18 @@ public struct OllamaModel: Sendable {
     public var parameters: String? {
         files["params"].flatMap(Files.smallText)?.replacing(
             "\"repeat_penalty\"", with: "\"repetition_penalty\"")
+    }
+
+    /// The parts of the Modelfile that would change responses, and that an import leaves out.
+    public var unusedParts: [String] {
+        let json = parameters.flatMap { try? JSONValue(parsing: Array($0.utf8)) }
+        let used = ["temperature", "top_k", "top_p", "min_p", "repetition_penalty"]
+        // The others size Ollama's buffers and threads, or are the end tokens of its template.
+        let harmless = ["stop", "use_mmap", "use_mlock", "main_gpu"]
+        let unused = (json?.object?.keys ?? []).filter {
+            !(used + harmless).contains($0) && ($0 == "num_predict" || !$0.hasPrefix("num_"))
+        }
+        return [("system", "SYSTEM"), ("messages", "MESSAGE")].filter { files[$0.0] != nil }
+            .map(\.1) + unused.filter(\.isPlain).prefix(16).map { "PARAMETER " + $0 }
     }
 }

@@ -26,6 +26,8 @@ public struct RemoteModel: Hashable, Sendable {
     public internal(set) var commit = ""
     /// Whether the hub could not be asked, so that the files may be outdated.
     public internal(set) var isFromCache = false
+    /// The paths of `files` in the repository.
+    var paths: [String] = []
 
     /// The name of the model's GGUF file, or of its first part.
     public var fileName: String? { isFolder ? nil : files.first?.name }

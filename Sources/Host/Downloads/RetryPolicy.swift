@@ -56,6 +56,7 @@ struct RetryPolicy: Hashable, Sendable {
     static func metadataPause(after answer: ServerAnswer, attemptCount: Int) -> Interval? {
         let pause = answer.pause ?? .seconds(attemptCount)
         guard [.busy, .broken].contains(verdict(on: answer)), answer.status != 0,
+            !answer.isRedirectUnanswered,
             attemptCount < Limits.metadataAttemptCount, pause <= Limits.downloadPauseTime
         else { return nil }
         return pause

@@ -23,6 +23,9 @@ struct ServerAnswer: Hashable, Sendable {
     /// The host of the storage server that responded, if the request was redirected to one.
     var storageHost: String?
 
+    /// Whether the server redirected to a host that then gave no response.
+    var isRedirectUnanswered: Bool { (300...399).contains(status) && code != 0 }
+
     /// A signed URL can expire, or be refused by mistake. The next request gets a new one.
     var isRefusedByStorage: Bool { status == 403 && storageHost != nil && errorCode.isEmpty }
 }

@@ -19,6 +19,11 @@ public struct CuratedSwarmFiles: Sendable {
         ledgerPath = folder + "/curated-ledger"
     }
 
+    /// The second node's model store, or a link to it.
+    var storePath: String { nodePath + "/models" }
+    /// Where that store is within the computer's own, once `bored model move` has moved that.
+    static let movedStore = "/curated"
+
     /// The code of the curated swarm that the computer has joined, if any.
     public var invitation: Invitation? {
         codeFile.read().invitation.flatMap { $0.curatedSwarm == nil ? nil : $0 }
@@ -57,13 +62,26 @@ public struct CuratedSwarmFiles: Sendable {
         let saved = DataDirectory.invitation(in: nodePath)
         if saved?.swarm != invitation.swarm { removeNode() }
         // The computer's users read the node's address and the catalog there.
-        do { try Files.makeDirectory(nodePath) } catch { throw DataError(error) }
+        do throws(SystemError) {
+            try Files.makeDirectory(nodePath)
+            let own = Files.parent(of: nodePath) + "/models"
+            if Files.linkTarget(own) != nil, Files.isDirectory(own), !Files.isDirectory(storePath) {
+                let moved = Files.realPath(own) + Self.movedStore
+                try Files.makeDirectory(moved)
+                try Files.makeLink(at: storePath, to: moved)
+            }
+        } catch { throw DataError(error) }
         let directory = try DataDirectory(nodePath)
         if saved != invitation { try directory.keep(invitation) }
         return directory
     }
 
-    public func removeNode() { Files.removeAll(nodePath) }
+    public func removeNode() {
+        if let moved = Files.linkTarget(storePath), moved.hasSuffix(Self.movedStore) {
+            Files.removeAll(moved)
+        }
+        Files.removeAll(nodePath)
+    }
 }
 
 extension DataDirectory {

@@ -19,7 +19,10 @@ extension ModelStore {
     /// The newest stored model that was downloaded from a repository.
     func model(pulledFrom source: String) -> StoredModel? {
         guard let origin = ModelName.origin(source) else { return nil }
-        let found = models().filter { self.origin(of: $0.manifest.digest) == origin }.max {
+        let found = models().filter { model in
+            self.origin(of: model.manifest.digest) == origin
+                || origin.contains("@") && model.record?.source.name.lowercased() == origin
+        }.max {
             ($0.record?.version ?? 0, $0.storedAt) < ($1.record?.version ?? 0, $1.storedAt)
         }
         return found?.isOutdated == true ? found?.supersededBy.flatMap(model) : found

@@ -4,7 +4,7 @@ import JSON
 public import Platform
 public import Primitives
 import Transformers
-import Wire
+public import Wire
 
 /// What an import knows about a model beyond its files.
 public struct Provenance: Sendable {
@@ -13,8 +13,28 @@ public struct Provenance: Sendable {
     public var previous: StoredModel?
     /// Sampling settings as a JSON object, in place of those in the files.
     public var sampling: String?
+    /// The published hash of each of the model's files, by name.
+    public var fileHashes: [String: String] = [:]
+    /// Whether the name is to mean this model on the user's other computers too.
+    public var takesName = true
 
     public init() {}
+}
+
+extension ModelRecord.Source {
+    /// Local files, known by a hash that tells other computers nothing about their path.
+    public init(path: String, on node: NodeID) {
+        self.init()
+        let place = "\(node) \(Files.realPath(path))"
+        name = "file-" + Digest.of(Array(place.utf8), for: .chunk).short
+    }
+
+    fileprivate var isLocal: Bool { name.hasPrefix("file-") && !name.contains("/") }
+}
+
+extension ModelRecord {
+    /// The address that means this model. After a rollback, that is still the repository's own.
+    public var origin: String { previous == nil ? source.name : source.name(at: nil) }
 }
 
 /// Keeps the record of each model beside its manifest. A name means the model with the latest one.
@@ -90,6 +110,12 @@ extension ModelStore {
         Files.text(manifestsPath + "/version").flatMap { UInt64($0) } ?? 0
     }
 
+    /// Records that a stored model was pulled again by another revision, which it now follows.
+    public func recordRevision(of model: ModelManifest, _ provenance: Provenance) throws(DataError)
+    {
+        try recordImport(of: model, sampling: advisedSampling(of: model.digest), provenance)
+    }
+
     /// Gives a name to a model that has just been imported.
     func recordImport(
         of manifest: ModelManifest, sampling: SamplingDefaults, _ provenance: Provenance
@@ -98,15 +124,23 @@ extension ModelStore {
         let old = Self.current(among: all).first { $0.manifest.digest == manifest.digest }.map(
             record(of:))
         var record = old ?? ModelRecord(of: manifest.digest, name: manifest.name)
-        if !provenance.source.name.isEmpty { record.source = provenance.source }
-        record.sampling =
-            (provenance.sampling.map(SamplingDefaults.init(json:)) ?? sampling).recordText
+        // A model that is repaired from local files is still updated from its repository.
+        if !provenance.source.name.isEmpty,
+            !provenance.source.isLocal || record.source.commit.isEmpty
+        {
+            record.source = provenance.source
+        }
+        var settings = provenance.sampling.map(SamplingDefaults.init(json:)) ?? sampling
+        settings.suppressedIDs = sampling.suppressedIDs
+        record.sampling = settings.recordText
         if let previous = provenance.previous?.manifest.digest, previous != manifest.digest {
             record.previous = previous
         }
         let known = all.reduce(heardVersion) { max($0, $1.record?.version ?? 0) }
-        record.version = max(
-            SystemClock.wallSeconds() * 1_000, min(known, Limits.inventoryAmount - 1) + 1)
+        if provenance.takesName || all.count(where: { $0.manifest.name == manifest.name }) > 1 {
+            record.version = max(
+                SystemClock.wallSeconds() * 1_000, min(known, Limits.inventoryAmount - 1) + 1)
+        }
         try keep(record)
     }
 
@@ -119,7 +153,7 @@ extension ModelStore {
             }
         }
         try keep(SamplingDefaults(json: record.sampling), of: record.model)
-        if origin(of: record.model) == nil { noteOrigin(record.source.name, of: record.model) }
+        if origin(of: record.model) == nil { noteOrigin(record.origin, of: record.model) }
         try write(record, "record")
         try? Files.remove("\(manifestsPath)/\(record.model).next")
     }

@@ -26,6 +26,18 @@ public struct StoreMove {
         }
     }
 
+    /// The move of a curated swarm's layers, which have a store of their own inside the new
+    /// directory. Nil if the computer has none.
+    public func companion(in folder: String) -> StoreMove? {
+        let path = CuratedSwarmFiles(in: folder).storePath
+        return Files.isDirectory(path)
+            ? StoreMove(ModelStore(path: path), target: target + CuratedSwarmFiles.movedStore) : nil
+    }
+
+    private init(_ store: ModelStore, target: String) {
+        (self.store, self.target) = (store, target)
+    }
+
     /// Whether the store is already in its new place.
     public var isDone: Bool { Files.realPath(store.path) == Files.realPath(target) }
 

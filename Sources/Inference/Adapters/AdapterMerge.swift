@@ -37,6 +37,9 @@ public struct AdapterMerge: Sendable {
         tokenizer: [UInt8]? = nil
     ) throws(AdapterError) {
         precondition(layouts.count == base.layerCount + 1)
+        guard base.folding == nil else {
+            throw .unsupported("The base model has Hadamard-transformed weights")
+        }
         let edits = try SectionEdits(adapter, shape: base, layouts: layouts, encoder: encoder?.read)
         guard let shape = edits.untiesHead ? try? base.withUntiedHead() : base else {
             throw .unsupported("The adapter unties an output head of this size")

@@ -24,6 +24,12 @@ public struct TensorEntry: Hashable, Sendable {
     /// The transform that converts a tensor's stored values to GGUF's convention as they are read.
     public var change = NumberChange.none
 
+    /// Where a tensor's values and scales are: the index of each file, and the bytes in it.
+    public var places: [(fileIndex: Int, byteRange: Range<Int>)] {
+        [(fileIndex, byteRange)] + (scales.map { [($0.fileIndex, $0.byteRange)] } ?? [])
+            + (matrixScales.map { [($0.fileIndex, $0.byteRange)] } ?? [])
+    }
+
     /// The number of elements in each of a tensor's rows: its innermost dimension.
     public var columnCount: Int { shape[shape.count - 1] }
     /// The number of rows in a tensor: the product of all dimensions but the last, or 1 for a
@@ -83,6 +89,8 @@ public struct Checkpoint: Sendable {
     public internal(set) var visionTensors: [TensorEntry] = []
     /// The fields of `config.json` that mean nothing to transformers or to an import.
     public internal(set) var unknownFields: [String] = []
+    /// The fields of `generation_config.json` among `unsupportedSettings`.
+    var unsupportedFields: [String] = []
     /// The mmproj file that holds a GGUF model's vision encoder, if one has been attached.
     public internal(set) var projector: NamedRegion?
     /// How an import of this checkpoint stores its weight matrices.

@@ -44,6 +44,8 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
     case nvfp4 = "NVFP4"
     case q1_0 = "Q1_0"
     case q2_0 = "Q2_0"
+    case pq2_0 = "PQ2_0"
+    case ptq1_0 = "PTQ1_0"
     /// An unrecognized tensor element type. A file may contain such a tensor, but it cannot be
     /// read.
     case unknown = "an unknown type"
@@ -71,6 +73,8 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
         case .nvfp4: (64, 36)
         case .q1_0: (128, 18)
         case .q2_0: (64, 18)
+        case .pq2_0: (128, 34)
+        case .ptq1_0: (128, 28)
         case .q2_K: (256, 84)
         case .q3_K, .iq3_s: (256, 110)
         case .q4_K: (256, 144)
@@ -111,6 +115,8 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
             23: .iq4_xs, 24: .i8, 25: .i16, 26: .i32, 27: .i64, 28: .f64, 29: .iq1_m,
             30: .bf16, 34: .tq1_0, 35: .tq2_0, 39: .mxfp4,
             40: .nvfp4, 41: .q1_0, 42: .q2_0, 43: .f8e4m3,
+            // The ternary types of Prism's fork of llama.cpp.
+            142: .pq2_0, 143: .ptq1_0,
         ]
         self = types[number] ?? .unknown
     }

@@ -90,6 +90,14 @@ extension Checkpoint {
             throw .notModel(file: metadata.file, but: other)
         }
     }
+
+    /// Whether a GGUF file only serves another model: it is no text model, it is a draft head, or
+    /// it has none of the first layer's tensors, like a file with only an MTP layer.
+    public var isAccessory: Bool {
+        (try? requireTextModel()) == nil
+            || NamePatterns("*assistant eagle* dflash* dspark*").contains(architecture)
+            || !tensors.contains { $0.name.hasPrefix("blk.0.") }
+    }
 }
 
 /// A sequential parser for one GGUF file. It checks every count against the remaining bytes before

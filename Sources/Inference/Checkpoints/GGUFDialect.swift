@@ -199,8 +199,14 @@ struct GGUFDialect {
             ("nemotron_h", "tekken"),
             ("olmo2", "dbrx"), ("qwen35", "qwen35"), ("qwen", "qwen2"),
         ].first { architecture.hasPrefix($0.0) }
-        if let usual, metadata[key + "pre"] == .string("default") {
+        guard metadata[key + "pre"] == .string("default") else { return }
+        if let usual {
             metadata[key + "pre"] = .string(usual.1)
+        } else if case .strings(let tokens) = metadata[key + "tokens"],
+            tokens.starts(with: ["<|endoftext|>", "<|im_start|>", "<|im_end|>", "<repo_name>"])
+        {
+            // SmolLM has Llama's architecture, and only its vocabulary tells it apart.
+            metadata[key + "pre"] = .string("smollm")
         }
     }
 }

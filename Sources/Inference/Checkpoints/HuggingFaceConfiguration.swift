@@ -21,6 +21,8 @@ struct HuggingFaceConfiguration {
     /// Tensors synthesized from `config.json` because GGUF stores them as tensors, such as RoPE
     /// frequency divisors.
     var tables: [(name: String, numbers: [Float])] = []
+    /// The fields of `generation_config.json` that would change responses, and are not applied.
+    var unsupportedSettings: [String] = []
     /// The row and column count of an FP8 block, whose elements share one scale.
     private(set) var scaledBlock: [Int]?
 
@@ -222,24 +224,8 @@ struct HuggingFaceConfiguration {
                 metadata.add(.bool(value), for: "tokenizer.ggml.\(key)")
             }
         }
-        if let generation { readSampling(generation) }
+        if let generation { try readGeneration(generation) }
         try readTemplates(tokenizer)
-    }
-
-    /// Reads the recommended sampling parameters from `generation_config.json`. transformers omits
-    /// its own defaults from that file, so they apply if sampling is enabled (`do_sample`).
-    private mutating func readSampling(_ generation: JSONValue) {
-        let isSampled = generation["do_sample"]?.bool == true
-        let fields: [(field: String, key: String, usual: Double?)] = [
-            ("temperature", "temp", 1), ("top_k", "top_k", 50), ("top_p", "top_p", 1),
-            ("min_p", "min_p", nil), ("repetition_penalty", "penalty_repeat", nil),
-        ]
-        for (field, key, usual) in fields {
-            guard let value = generation[field]?.number ?? (isSampled ? usual : nil) else {
-                continue
-            }
-            metadata.add(.double(value), for: "general.sampling." + key)
-        }
     }
 
     private mutating func readTemplates(_ tokenizer: JSONValue?) throws(CheckpointError) {

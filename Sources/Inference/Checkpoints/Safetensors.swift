@@ -78,6 +78,7 @@ public enum SafetensorsDirectory {
             tensors: tensors, files: files,
             comparedTensors: configuration.isTied == true && ends.count > 1 ? ends : [])
         checkpoint.visionTensors = visionTensors
+        checkpoint.unsupportedFields = configuration.unsupportedSettings
         if configuration.isKnown { checkpoint.unknownFields = configuration.unknownFields }
         return checkpoint
     }

@@ -17,7 +17,7 @@ extension ElementType {
         case .q8_0, .q4_0, .q4_K, .q5_K, .q6_K: self
         case .q5_0, .iq4_nl: .q8_0
         case .q3_K: .q6_K
-        case .tq1_0, .tq2_0, .q1_0, .q2_0: .q4_0
+        case .tq1_0, .tq2_0, .q1_0, .q2_0, .pq2_0, .ptq1_0: .q4_0
         default: .f16
         }
     }

@@ -77,11 +77,11 @@ enum TensorNames {
     /// Mixtral, or `mlp.experts.E.gate_proj` in Qwen. Either may instead stack all experts, with
     /// the gate rows before the up rows.
     private static func expert(_ module: String, layer: Int, suffix: Substring) -> String? {
-        let parts = module.split(separator: ".")
-        guard parts.count >= 2, ["block_sparse_moe", "mlp", "feed_forward"].contains(parts[0]),
-            parts[1] == "experts"
-        else { return nil }
-        if parts.count == 2 {
+        // Gemma 4's experts have no parent module.
+        let parents: [Substring] = ["block_sparse_moe", "mlp", "feed_forward"]
+        let parts = Array(module.split(separator: ".").drop(while: parents.contains))
+        guard parts.first == "experts" else { return nil }
+        if parts.count == 1 {
             let stacked = ["gate_up_proj": "ffn_gate_up_exps", "down_proj": "ffn_down_exps"]
             return stacked[String(suffix)].map { "blk.\(layer).\($0).weight" }
         }
@@ -89,8 +89,8 @@ enum TensorNames {
             "w1": "ffn_gate", "w2": "ffn_down", "w3": "ffn_up", "gate_proj": "ffn_gate",
             "down_proj": "ffn_down", "up_proj": "ffn_up",
         ]
-        guard parts.count == 4, let index = Int(parts[2]), index >= 0,
-            let name = names[String(parts[3])]
+        guard parts.count == 3, let index = Int(parts[1]), index >= 0,
+            let name = names[String(parts[2])]
         else { return nil }
         return "blk.\(layer).\(name).\(index).\(suffix)"
     }

@@ -29,11 +29,15 @@ public struct DatasetModel: Sendable {
     /// The Unicode noncharacters, one of which escapes the control tokens that a text spells out.
     static let marks = (0xFDD0...0xFDEF).compactMap { Unicode.Scalar(UInt32($0)) }
 
-    public init(tokenizer: Tokenizer, contextLength: Int, adapt: @escaping Adaptation) {
+    /// - Parameter template: The template that requests get, if it is not the usual one.
+    public init(
+        tokenizer: Tokenizer, contextLength: Int, template: ChatTemplate? = nil,
+        adapt: @escaping Adaptation
+    ) {
         self.tokenizer = tokenizer
         self.contextLength = contextLength
         self.adapt = adapt
-        let template = ChatTemplate(tokenizer.model)
+        let template = template ?? ChatTemplate(tokenizer.model)
         self.template = template
         func shows(_ message: JSONValue) -> Bool {
             let text = try? template?.render([message], secondsSince1970: Self.secondsSince1970)

@@ -38,10 +38,14 @@ public struct ChatTemplate: Sendable {
     public let isUsual: Bool
 
     /// Loads a model's chat template, or a built-in one for its family. Returns nil if the model
-    /// has no template and its special tokens match no known family.
-    public init?(_ model: TokenizerModel) {
-        guard let source = model.chatTemplate ?? FallbackTemplates.source(for: model) else {
-            return nil
+    /// has no template, and no special tokens for chats.
+    ///
+    /// - Parameter hasLayerInputs: Whether the model has an embedding per layer. Gemma 4's E models
+    ///   share their vocabulary with the larger ones, but not their whole format.
+    public init?(_ model: TokenizerModel, hasLayerInputs: Bool = false) {
+        guard var source = model.effectiveTemplate else { return nil }
+        if model.chatTemplate == nil, hasLayerInputs {
+            source = "{% set has_layer_inputs = true %}" + source
         }
         template = Self.read(source)
         toolTemplate = model.toolTemplate.map(Self.read)
@@ -101,75 +105,5 @@ public struct ChatTemplate: Sendable {
             if let thought { kept.add(thought, for: name) }
         }
         return .object(kept)
-    }
-}
-
-/// Built-in chat templates for models that come without one.
-enum FallbackTemplates {
-    /// The fallback chat templates, each with the special token that identifies its model family.
-    private static let all: [(token: String, source: String)] = [
-        (
-            "<|im_start|>",
-            "{% for m in messages %}"
-                + "{{ '<|im_start|>' + m.role + '\n' + m.content + '<|im_end|>\n' }}{% endfor %}"
-                + "{% if add_generation_prompt %}{{ '<|im_start|>assistant\n' }}{% endif %}"
-        ),
-        // Kimi's vocabulary also has Llama 3's header tokens.
-        (
-            "<|im_middle|>",
-            "{% for m in messages %}"
-                + "{{ '<|im_' + (m.role if m.role in ['user', 'assistant'] else 'system') + '|>' "
-                + "+ m.role + '<|im_middle|>' + m.content + '<|im_end|>' }}{% endfor %}"
-                + "{% if add_generation_prompt %}"
-                + "{{ '<|im_assistant|>assistant<|im_middle|>' }}{% endif %}"
-        ),
-        (
-            "<|start_header_id|>",
-            "{{ bos_token }}{% for m in messages %}{{ '<|start_header_id|>' + m.role + "
-                + "'<|end_header_id|>\n\n' + m.content | trim + '<|eot_id|>' }}{% endfor %}"
-                + "{% if add_generation_prompt %}"
-                + "{{ '<|start_header_id|>assistant<|end_header_id|>\n\n' }}{% endif %}"
-        ),
-        (
-            "<start_of_turn>",
-            "{{ bos_token }}{% set ns = namespace(before='') %}{% for m in messages %}"
-                + "{% if m.role == 'system' %}{% set ns.before = m.content | trim + '\n\n' %}"
-                + "{% else %}{{ '<start_of_turn>' + ('model' if m.role == 'assistant' else m.role) "
-                + "+ '\n' + ns.before + m.content | trim + '<end_of_turn>\n' }}"
-                + "{% set ns.before = '' %}{% endif %}{% endfor %}"
-                + "{% if add_generation_prompt %}{{ '<start_of_turn>model\n' }}{% endif %}"
-        ),
-        (
-            "<|assistant|>",
-            "{% for m in messages %}{{ '<|' + m.role + '|>\n' + m.content + '<|end|>\n' }}"
-                + "{% endfor %}{% if add_generation_prompt %}{{ '<|assistant|>\n' }}{% endif %}"
-        ),
-    ]
-
-    /// A chat template for Mistral's original format, which prepends the system prompt to the last
-    /// user message.
-    static let mistral =
-        "{% set ns = namespace(before='', last=0) %}" + noTools
-        + "{% for m in messages %}{% if m.role == 'system' %}"
-        + "{% set ns.before = m.content + '\n\n' %}{% elif m.role == 'user' %}"
-        + "{% set ns.last = loop.index %}{% endif %}{% endfor %}"
-        + "{{ bos_token }}{% for m in messages %}{% if m.role == 'user' %}"
-        + "{{ '[INST]' + (ns.before if loop.index == ns.last else '') + m.content + '[/INST]' }}"
-        + "{% elif m.role == 'assistant' %}{{ m.content + eos_token }}{% endif %}{% endfor %}"
-
-    /// A chat template for Mistral's later format, which wraps the system prompt in special tokens.
-    static let mistralWithSystem =
-        noTools + "{{ bos_token }}{% for m in messages %}{% if m.role == 'system' %}"
-        + "{{ '[SYSTEM_PROMPT]' + m.content + '[/SYSTEM_PROMPT]' }}{% elif m.role == 'user' %}"
-        + "{{ '[INST]' + m.content + '[/INST]' }}{% elif m.role == 'assistant' %}"
-        + "{{ m.content + eos_token }}{% endif %}{% endfor %}"
-
-    private static let noTools =
-        "{% if tools or messages | selectattr('role', 'equalto', 'tool') | list %}"
-        + "{{ raise_exception('this model came without a template for chats with tools') }}"
-        + "{% endif %}"
-
-    static func source(for model: TokenizerModel) -> String? {
-        all.first { model.specialID($0.token) != nil }?.source
     }
 }

@@ -26,6 +26,7 @@ extension TokenizerModel {
         return [
             (keys, "key", "the tokenizer has no such setting"),
             (checkpoint.unknownFields, "config.json field", "not a setting of this architecture"),
+            (checkpoint.unsupportedSettings, "generation setting", "it is not supported"),
             (tensors, "tensor", "not a part of this architecture"),
         ].filter { !$0.0.isEmpty }.map { "ignoring the \(some($0, $1)): \($2)" }
     }
@@ -35,7 +36,15 @@ extension TokenizerModel {
     private static let knownKeys = NamePatterns(
         "model pre tokens token_type token_type_count scores merges precompiled_charsmap",
         "*_token_id *_token_ids add_* remove_extra_whitespaces normalizer.lowercase",
-        "normalizer.strip_accents normalizer.nfc")
+        "normalizer.strip_accents normalizer.nfc suppress_tokens")
+
+    /// What chats use, as the end of a sentence.
+    public var chatFormat: String {
+        guard chatTemplate == nil else { return "the default template" }
+        guard let source = effectiveTemplate else { return "plain text without roles" }
+        return source == FamilyTemplates.refusal
+            ? "no template, and are refused" : "a built-in template for the model's family"
+    }
 
     private func templateWarnings(_ metadata: Metadata) throws(CheckpointError) -> [String] {
         func excess(_ text: String?) -> String? {
@@ -44,11 +53,7 @@ extension TokenizerModel {
             }
             return "it has \(count) bytes, and the limit is \(Limits.chatTemplateByteCount)"
         }
-        let instead =
-            chatTemplate != nil
-            ? "the default template"
-            : FallbackTemplates.source(for: self) == nil
-                ? "plain text without roles" : "a built-in template for the model's family"
+        let instead = chatFormat
         var warnings: [String] = []
         if let excess = excess(try metadata.string(Self.templateKey)) {
             warnings.append("skipping the model's chat template: \(excess); chats use \(instead)")

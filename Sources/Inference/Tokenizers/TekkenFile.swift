@@ -38,7 +38,7 @@ struct TekkenFile {
         let count = try Self.integer("default_vocab_size", 1...Limits.vocabularyCount, in: json)
         let specialCount = try Self.integer("default_num_special_tokens", 0...count, in: json)
         let isOlder = Self.olderVersions.contains(configuration["version"]?.string ?? "")
-        chatTemplate = isOlder ? FallbackTemplates.mistral : FallbackTemplates.mistralWithSystem
+        chatTemplate = isOlder ? FamilyTemplates.mistral : FamilyTemplates.mistralWithSystem
         specials = (0..<specialCount).map { "<SPECIAL_\($0)>" }
         try readSpecials(json["special_tokens"])
         try readTokens(json["vocab"], count - specialCount)

@@ -25,6 +25,7 @@ public struct TrainableModel: Sendable {
         guard shape.feedForward.experts.count == 0 else {
             return "it is a mixture-of-experts model (\(name))"
         }
+        guard shape.folding == nil else { return "its weights are Hadamard-transformed" }
         guard architectures.contains(shape.architecture) else {
             return "its architecture is \(name)"
         }

@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "hadamard.h"
 #include "quantized_cache.h"
 #include "sparse.h"
 #include "streams.h"

@@ -52,7 +52,9 @@ enum {
     X(Q1_0,       128,  18,        0,          1,      2, 0)                                   \
     X(Q2_0,        64,  18,        0,          1,      3, 0)                                   \
     F(F8_E4M3,     64,  68,        0,          0,      0, BORED_REGROUPED | BORED_FLOATS)      \
-    X(NVFP4,       64,  40,        0,         12,     24, BORED_HALF_SCALES)
+    X(NVFP4,       64,  40,        0,         12,     24, BORED_HALF_SCALES)                   \
+    X(PQ2_0,      128,  34,        0,          1,      3, BORED_REGROUPED)                     \
+    X(PTQ1_0,     128,  28,       26,          1,      2, 0)
 
 #define BORED_NO_FORMAT(...)
 #define BORED_QUANTIZED_FORMATS(X) BORED_FORMATS(X, BORED_NO_FORMAT)

@@ -3,6 +3,7 @@ import Identity
 import Platform
 import Primitives
 import TextGeneration
+import Tokenizers
 import Transformers
 
 extension OpenedModel {
@@ -18,7 +19,9 @@ extension OpenedModel {
             facts.append("image tokens \(limit)")
         }
         if case .chat = request.prompts.first {
-            if let source = text.replacedTemplate { facts.append("template " + source) }
+            // The model's digest covers only its own template.
+            let family = text.template?.isUsual == true ? traits.chatTemplate : nil
+            if let source = text.replacedTemplate ?? family { facts.append("template " + source) }
             if readsDate { facts.append("day \(SystemClock.wallSeconds() / 86_400)") }
         }
         let bytes = Array(facts.joined(separator: "\n").utf8)

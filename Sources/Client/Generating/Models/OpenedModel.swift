@@ -44,7 +44,7 @@ public struct OpenedModel: Sendable {
             chatTemplate: templates.source(for: stored.manifest, in: store), clock: clock)
         traits = ModelTraits(text)
         grammars = ModelGrammars(text)
-        readsDate = [text.tokenizer.model.chatTemplate, text.tokenizer.model.toolTemplate]
+        readsDate = [traits.chatTemplate, text.tokenizer.model.toolTemplate]
             .contains { $0?.contains("strftime_now") == true }
     }
 }

@@ -42,10 +42,12 @@ public struct CircleVisit: ~Copyable {
     public var names: NodeNames { session.loop.node.names }
 
     /// Asks the circle's nodes what they store.
-    public mutating func report() throws -> FleetReport {
+    ///
+    /// - Parameter node: The node that uses the visit's store, if the report has to know it.
+    public mutating func report(beside node: RunningNode? = nil) throws -> FleetReport {
         let snapshot = try session.takeStock()
         try checkInterruption()
-        return FleetReport(snapshot, here: .init(store))
+        return FleetReport(snapshot, here: .init(store, node: node))
     }
 
     /// Ends the visit in a process that goes on without it.

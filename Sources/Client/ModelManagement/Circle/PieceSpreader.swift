@@ -30,8 +30,7 @@ final class PieceSpreader {
         _ plan: ImportPlan, in directory: DataDirectory,
         connect: (DataDirectory) throws -> CircleVisit
     ) throws {
-        let isShared = ModelStore(in: directory).path == Installation.store.path
-        let node = directory.runningNode() ?? (isShared ? RunningNode.ofInstalledService() : nil)
+        let node = directory.nodeOfStore
         let visit = try connect(directory)
         let states = visit.session.loop.node.knownStates.map(\.state).filter { state in
             state.presence != .leaving && visit.session.loop.node.takesModels(state.id)

@@ -109,6 +109,7 @@ struct AdapterImport {
 
     private func merge(into base: MergedModel.Base, files: Checkpoint?) throws -> ImportedModel {
         let start = SystemClock.now()
+        try importer.others.borrowNamesake(name)
         let model = try importer.destination.change { _ in try MergedModel(adapter, into: base) }
         let manifest = try importer.convert { directory, handOff in
             try ModelStore(in: directory).importModel(

@@ -14,6 +14,11 @@ public protocol ImportDestination {
     func staging() throws -> DownloadStaging
     /// Connects to the circle, to which the directory's store then serves pieces.
     func visitCircle(from directory: DataDirectory) throws -> CircleVisit
+    /// Connects to the user's own computers, among which a name means one model. Returns nil if
+    /// there are none, as in an operator's fleet, whose policy decides about names.
+    ///
+    /// - Parameter isBrief: Whether to give up on silent computers within seconds.
+    func visitHome(from directory: DataDirectory, isBrief: Bool) throws -> CircleVisit?
     /// The nodes that could run a model from the directory. It must return within seconds.
     func meshCapacity(from directory: DataDirectory) throws -> MeshCapacity
 }
@@ -52,5 +57,13 @@ public struct DownloadStaging {
 
     public func ollamaModel(named name: String) -> OllamaModel? {
         OllamaModel(name, environment: environment)
+    }
+}
+
+extension DataDirectory {
+    /// The running node that uses the store to which this directory's models go.
+    var nodeOfStore: RunningNode? {
+        let isShared = ModelStore(in: self).path == Installation.store.path
+        return runningNode() ?? (isShared ? RunningNode.ofInstalledService() : nil)
     }
 }

@@ -15,6 +15,9 @@ public enum ImportEvent: Sendable {
     case conversion(ImportProgress)
     /// A conversion has ended, whether or not it succeeded.
     case conversionEnded
+    /// Pieces of a model are being copied from the user's other computers.
+    case copy(byteCount: Int, of: Int, model: String)
+    case copyEnded
     case notice(ImportNotice)
 }
 
@@ -33,7 +36,8 @@ public enum ImportNotice: Sendable {
     /// The stored model's pieces are about to be hashed.
     indirect case verifying(ModelManifest)
     case damaged(pieceCount: Int, disk: String)
-    case fromOllama(hasSystemMessage: Bool)
+    /// Ollama's copy is about to be imported, without these parts of its Modelfile.
+    case fromOllama(unusedParts: [String])
     /// The embedding and output head have this size, which is too much to copy from a peer.
     case tooLargeToCopy(byteCount: Int)
     indirect case doesNotFit(ModelPlan)

@@ -19,6 +19,8 @@ public struct ImportOptions: Sendable {
     public var spreads = false
     /// Whether the stored model of this name has just been hashed.
     public var isVerified = false
+    /// Whether another revision of a stored model takes its name. If not, it gets one of its own.
+    public var mayUpdate = true
 
     public init() {}
 

@@ -1,4 +1,5 @@
 import Checkpoints
+import Circle
 import Downloads
 import Platform
 import Primitives
@@ -10,7 +11,9 @@ extension ModelImporter {
     /// later call resumes it.
     public func downloadModel(_ source: String) throws -> ImportedModel {
         var importer = self
-        return try reportingDamage { try importer.pull(source) }
+        var model = try running { try importer.pull(source) }
+        model.previous = importer.provenance.previous?.record
+        return model
     }
 
     private mutating func pull(_ source: String) throws -> ImportedModel {
@@ -30,7 +33,7 @@ extension ModelImporter {
         switch try download(source, to: staging, beside: namesake, adapter: adapter) {
         case .imported(let checkpoint, let manifest):
             return ImportedModel(manifest: manifest, origin: .files(checkpoint), start: start)
-        case .unchanged(let model): return ImportedModel(unchanged: model)
+        case .unchanged(let model): return model
         case .files(let files):
             return try importDownloaded(files, adapter: adapter, from: staging)
         }
@@ -40,17 +43,20 @@ extension ModelImporter {
     private enum Outcome {
         case imported(Checkpoint, ModelManifest)
         case files(DownloadedModel)
-        case unchanged(StoredModel)
+        case unchanged(ImportedModel)
     }
 
     /// Imports a model that was downloaded as whole files, and deletes them.
-    private func importDownloaded(
+    private mutating func importDownloaded(
         _ files: DownloadedModel, adapter: AdapterImport?, from staging: DownloadStaging
     ) throws -> ImportedModel {
         do {
             let model =
-                try adapter?.merge(intoFilesAt: files.path, projectorPath: files.projectorPath)
-                ?? importFiles(at: files.path, projectorPath: files.projectorPath)
+                if let adapter {
+                    try adapter.merge(intoFilesAt: files.path, projectorPath: files.projectorPath)
+                } else {
+                    try importFiles(at: files.path, projectorPath: files.projectorPath)
+                }
             files.remove()
             return model
         } catch {
@@ -71,31 +77,37 @@ extension ModelImporter {
     ) throws -> Outcome {
         defer { report(.downloadEnded(.model)) }
         do {
-            let download = try staging.user.act {
-                try ModelDownload(
-                    into: staging.directory, environment: staging.environment, now: SystemClock.now,
-                    refusal: Self.refusal
-                ) { [report, isCanceled] event in
-                    report(.download(event, of: .model))
-                    return !isCanceled()
-                }
-            }
-            download.projectorChoice = options.projectorChoice
+            let download = try staging.user.act { try startDownload(in: staging) }
             let remote = try staging.user.act { try download.find(name)[0] }
-            if adapter == nil { try follow(remote) }
+            if adapter == nil {
+                (provenance.source, isOutOfDate) = (source(of: remote), remote.isFromCache)
+                provenance.fileHashes = Dictionary(remote.identities ?? []) { first, _ in first }
+                try follow(remote, download)
+            }
+            // The other computers are asked about a new model's name, which is in its headers.
+            let isNew = provenance.previous == nil
+            var model: PlannedModel?
+            if isNew {
+                if let namesake { try requireVariant(of: namesake, remote) }
+                model = try staging.user.act { [self] in try inspect(remote, with: download) }
+                if let name = options.name ?? model?.outline.name { try claim(name) }
+            }
             let stored = try unchangedModel()
-            if let stored, stored.hasOptionalPiecesToo { return .unchanged(stored) }
-            if let namesake, provenance.previous == nil { try requireVariant(of: namesake, remote) }
-            let model = try staging.user.act { try inspect(remote, with: download) }
+            if let stored, let done = try completed(stored) { return .unchanged(done) }
+            if !isNew {
+                model = try staging.user.act { [self] in try inspect(remote, with: download) }
+            }
             if let model {
                 try adapter?.requireFit(model.outline, of: name)
-                try warnUnlessFitting(model)
+                if provenance.previous == nil { try warnUnlessFitting(model) }
                 if model.isTooLargeToCopy {
                     notify(.tooLargeToCopy(byteCount: model.pieceByteCounts[0]))
                 }
             }
             let streaming = StreamingImport(download: download, staging: staging, importer: self)
-            if let stored, try streaming.complete(stored) { return .unchanged(stored) }
+            if let stored, !options.spreads, try streaming.complete(stored) {
+                return .unchanged(ImportedModel(stored: stored, wasWhole: false))
+            }
             if adapter == nil, let (checkpoint, manifest) = try streaming.run() {
                 return .imported(checkpoint, manifest)
             }
@@ -103,6 +115,18 @@ extension ModelImporter {
         } catch let error as DownloadError {
             throw ModelManagementError.downloadFailed(error, source: name, isCanceled: isCanceled())
         }
+    }
+
+    func startDownload(in staging: DownloadStaging) throws -> ModelDownload {
+        let download = try ModelDownload(
+            into: staging.directory, environment: staging.environment, now: SystemClock.now,
+            refusal: Self.refusal
+        ) { [report, isCanceled] event in
+            report(.download(event, of: .model))
+            return !isCanceled()
+        }
+        download.projectorChoice = options.projectorChoice
+        return download
     }
 
     // MARK: Checks before any weights are fetched

@@ -74,17 +74,6 @@ struct StreamingImport {
             }
             isUsable = true
             let checkpoint = try importer.prepared(opened, name: importer.options.name)
-            let updated =
-                importer.options.spreads
-                ? nil
-                : try destination.change {
-                    try ModelStore(in: $0).updateTokenizer(
-                        from: checkpoint, importer.provenance, keys: try $0.keys(), source: source)
-                }
-            if let updated {
-                try staging.user.act { stream.remove() }
-                return (checkpoint, updated.manifest)
-            }
             let begun = try destination.change { directory in
                 try PieceImport(
                     checkpoint, name: importer.options.name, into: ModelStore(in: directory),
@@ -125,13 +114,24 @@ struct StreamingImport {
         if let index = job.visionIndex, checkpoint.projector != nil, stream.projectorPath == nil {
             receipts[index] = nil
         }
+        let previous = importer.provenance.previous
+        let elsewhere =
+            try previous.map {
+                try importer.staysSpread($0) ? importer.others.pieces(of: $0.manifest) : []
+            }
+        let keepsPlaces = try destination.change { _ in
+            try job.reuseKnownPieces(elsewhere: elsewhere ?? [])
+        }
+        let usedFiles = Self.files(of: checkpoint, behind: job.remainingTensors)
         let resumed = try destination.change { _ in try job.resume(receipts) }
-        try staging.user.act { try stream.schedule(job.remainingTensors, of: checkpoint) }
+        try staging.user.act {
+            try stream.schedule(job.remainingTensors, of: checkpoint, usedFiles: usedFiles)
+        }
         let device = try staging.user.act { Self.device(of: stream.folder) }
         let spreader = try destination.change { directory in
             let isOneDisk = Self.device(of: directory.path) == device
             let plan = job.plan(downloadByteCount: isOneDisk ? stream.growthByteCount : 0)
-            let spreader = try importer.startSpreading(plan, from: directory)
+            let spreader = keepsPlaces ? nil : try importer.startSpreading(plan, from: directory)
             try job.requireRoom(for: plan, isHandingOff: spreader != nil)
             return spreader
         }
@@ -147,6 +147,19 @@ struct StreamingImport {
             try offer(index)
         }
         return spreader
+    }
+
+    /// The names of the files that an import reads, given the tensors of each piece that the store
+    /// lacks. A stored piece vouches for the shape, and the first one for the tokenizer too.
+    private static func files(of checkpoint: Checkpoint, behind pieces: [[TensorEntry]?])
+        -> Set<String>
+    {
+        let tensors =
+            pieces.compactMap(\.self).joined()
+            + (pieces.contains(nil) ? [] : checkpoint.shapingTensors)
+        let indices = Set(tensors.flatMap(\.places).map(\.fileIndex))
+        let hasTokenizer = checkpoint.format == .gguf && pieces[0] != nil
+        return Set(indices.union(hasTokenizer ? [0] : []).map { checkpoint.files[$0].name })
     }
 
     /// The ID of the file system that holds a path; nil if the path can't be reached.

@@ -61,6 +61,7 @@ public struct BatchTarget: Hashable {
         numbers.append(takesActivations ? Int(precision.activations.rawValue) : nil)
         numbers.append(takesKVCache ? Int(precision.cache.rawValue) : nil)
         numbers.append(hasImages ? settings.imageTokenLimit : nil)
+        numbers += advice.suppressedIDs
         let words = [model.digest] + numbers.map { $0?.description ?? "-" }
         return BatchDigest(of: Array(words.joined(separator: " ").utf8)).text
     }

@@ -44,7 +44,7 @@ final class ChatSession {
     private var attached: [ChatImage] = []
     private var last: ChatAnswer?
     private var answerCount: UInt64 = 0
-    private var isIntroduced = false
+    private var shownCaveats: Set<String> = []
     /// The model that a chat last named to its user, or nil if it has named none yet.
     private var shownModel: String?
 
@@ -309,16 +309,15 @@ extension ChatSession {
     /// Names the model that is responding in a chat, unless it is the one named last. Warns once
     /// per chat about the tiny built-in demo model, because its quality is low.
     private func introduceModel(_ answer: inout ChatAnswer) {
-        guard let name = answer.beginning?.model.name else { return }
-        if name != shownModel {
+        guard let model = answer.beginning?.model else { return }
+        if model.name != shownModel {
             answer.hideWaiting()
-            show(model: name)
+            show(model: model.name)
         }
-        guard name == EmbeddedModel.name, !isIntroduced else { return }
-        isIntroduced = true
-        answer.hideWaiting()
-        Console.note(
-            "(\(EmbeddedModel.name) is a tiny demo model: expect simple language and wrong facts)")
+        for caveat in model.caveats(isRaw: false) where shownCaveats.insert(caveat).inserted {
+            answer.hideWaiting()
+            Console.note(caveat)
+        }
     }
 
     private func request() throws -> AnswerRequest {

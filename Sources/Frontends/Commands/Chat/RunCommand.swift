@@ -81,7 +81,7 @@ enum RunCommand: ModelManagingCommand {
                 word, keys: settings.dataDirectory().manifestKeys())
         }
         if let name = try settings.nameOfModel(pulledElsewhere: word) { return name }
-        return try GetCommand.download(word, into: try TargetDirectory(ofStore: settings), settings)
-            .manifest.name
+        let target = try TargetDirectory(ofStore: settings)
+        return try GetCommand.download(word, into: target, mayUpdate: false, settings).manifest.name
     }
 }

@@ -97,6 +97,7 @@ extension CommandSpecification {
         "model plan": ["bored model plan Qwen/Qwen3-4B-GGUF"],
         "model list": ["bored model list"],
         "model move": ["sudo bored model move /mnt/disk"],
+        "model export": ["bored model export qwen /mnt/stick/qwen"],
         "model load": ["bored model load qwen"],
         "model unload": ["bored model unload qwen"],
         "model remove": ["bored model remove qwen"],

@@ -16,7 +16,7 @@ struct HelpTopic {
             commands: [
                 "pull", "list", "ps", "show", "stop", "rm", "model plan", "model import",
                 "model load",
-                "model list", "model remove", "model move",
+                "model list", "model remove", "model move", "model export",
             ]),
         HelpTopic(
             name: "tasks",

@@ -59,7 +59,7 @@ public enum Program {
         DoctorCommand.self, ClearCacheCommand.self, DevicesCommand.self, ImportCommand.self,
         GetCommand.self,
         PlanCommand.self,
-        ListCommand.self, MoveCommand.self,
+        ListCommand.self, MoveCommand.self, ExportCommand.self,
         LoadCommand.self, UnloadCommand.self, RemoveCommand.self, InfoCommand.self,
         LogitsCommand.self, GenerateCommand.self, PerplexityCommand.self, TokenizeCommand.self,
         RenderCommand.self, EmbedCommand.self, RerankCommand.self, KeyCommand.self,

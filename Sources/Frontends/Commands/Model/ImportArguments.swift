@@ -39,10 +39,12 @@ extension Settings {
     /// An importer with a command's options, which prints its progress.
     ///
     /// - Parameter name: The stored model to update, whose pieces have just been hashed.
-    func importer(into target: TargetDirectory, as name: String? = nil, isDownload: Bool) throws
-        -> ModelImporter
-    {
+    func importer(
+        into target: TargetDirectory, as name: String? = nil, isDownload: Bool,
+        mayUpdate: Bool = true
+    ) throws -> ModelImporter {
         var options = try ImportOptions(self)
+        options.mayUpdate = mayUpdate
         if let name { (options.name, options.isVerified) = (name, true) }
         let printer = ImportPrinter(self, reportsConversion: !isDownload && options.adapter == nil)
         return ModelImporter(
@@ -58,6 +60,15 @@ extension TargetDirectory: ImportDestination {
             LoadCommand.specification, arguments: Self.meshArguments(directory) + ["MODEL"],
             environment: environmentValue, readFile: SwarmChoice.localFile
         ).visitCircle(importingInto: ModelStore(in: directory))
+    }
+
+    func visitHome(from directory: DataDirectory, isBrief: Bool) throws -> CircleVisit? {
+        let settings = try Settings(
+            LoadCommand.specification,
+            arguments: Self.meshArguments(directory) + (isBrief ? ["--wait", "2"] : []) + ["MODEL"],
+            environment: environmentValue, readFile: SwarmChoice.localFile)
+        guard !settings.swarm.isFleet || settings.mesh.isHome else { return nil }
+        return try settings.visitFleet(with: ModelStore(in: directory))
     }
 
     func meshCapacity(from directory: DataDirectory) throws -> MeshCapacity {

@@ -10,6 +10,7 @@ final class ImportPrinter {
     private let modelDownload: DownloadDisplay
     private let adapterDownload: DownloadDisplay
     private var conversion: ImportDisplay?
+    private var copy: CopyProgress?
 
     /// - Parameter reportsConversion: whether `--progress` also covers the conversion.
     init(_ settings: Settings, reportsConversion: Bool) {
@@ -34,6 +35,10 @@ final class ImportPrinter {
             conversion = ImportDisplay(isQuiet: isQuiet, printsJSON: printsConversionJSON)
         case .conversion(let progress): conversion?.show(progress)
         case .conversionEnded: conversion?.finish()
+        case .copy(let byteCount, let total, let model):
+            copy = copy ?? CopyProgress(of: model)
+            copy?.show(byteCount, of: total)
+        case .copyEnded: copy?.finish()
         case .notice(let notice): Self.show(notice)
         }
     }
@@ -71,10 +76,11 @@ final class ImportPrinter {
             Console.note(
                 "Warning: \(disk) has damaged \(counted(count, "stored piece")). If that happens "
                     + "again, check the disk, or move the models with bored model move DIR.")
-        case .fromOllama(let hasSystemMessage):
-            let system = hasSystemMessage ? " Its system message is left out: pass --system." : ""
-            Console.note(
-                "(Importing Ollama's copy, with the chat template in its GGUF file.\(system))")
+        case .fromOllama(let parts):
+            let unused =
+                " These parts of its Modelfile are left out: \(parts.joined(separator: ", "))."
+                + (parts.contains("SYSTEM") ? " Pass the system message with --system." : "")
+            Console.note("(Importing Ollama's copy.\(parts.isEmpty ? "" : unused))")
         case .tooLargeToCopy(let byteCount):
             Console.note(
                 "Warning: the embedding and output head take \(sizeText(byteCount)), which is too "

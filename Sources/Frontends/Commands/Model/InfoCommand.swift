@@ -153,7 +153,10 @@ private func sampling(_ advice: SamplingDefaults) -> String {
         let number = digits.hasSuffix(".0") ? String(digits.dropLast(2)) : digits
         return name.replacing("_", with: "-") + " " + number
     }
-    return parts.isEmpty ? "-" : parts.joined(separator: ", ")
+    let count = advice.suppressedIDs.count
+    return advice.isEmpty
+        ? "-"
+        : (parts + (count > 0 ? [counted(count, "suppressed token")] : [])).joined(separator: ", ")
 }
 
 private func optionalSize(_ byteCount: Int) -> String {

@@ -7,6 +7,7 @@ import ModelManagement
 import Platform
 import Primitives
 import Store
+import Tokenizers
 import Transformers
 import Wire
 
@@ -22,7 +23,8 @@ enum ImportCommand: ModelManagingCommand {
         notes: [
             "A model that can see is imported with its vision encoder, if that is supported.",
             "With --adapter, PATH may also be a stored model, and --name is required.",
-
+            "PATH may also be a directory from bored model export. If the files at PATH have "
+                + "changed since their last import, the model of that name is updated.",
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
@@ -61,14 +63,19 @@ enum ImportCommand: ModelManagingCommand {
             if settings.flag(.service) { try target.serve(model.manifest, replacing: []) }
         case .files(let checkpoint):
             report(model.manifest, from: checkpoint, since: model.start, settings)
-            try offer(model.manifest, in: target, settings)
+            try offer(model, in: target, settings)
+        case .export:
+            Console.line(
+                settings.wantsJSON
+                    ? JSONLine(model.manifest).text
+                    : summary(of: model.manifest, since: model.start))
+            try offer(model, in: target, settings)
         case .merge(let merged, let adapter, let baseFiles):
             for note in MergeReport.notes(on: merged, of: adapter) {
                 Console.note("(\(TerminalText.shown(note)))")
             }
             MergeReport.print(model.manifest, of: merged, since: model.start, settings)
-            try offer(
-                model.manifest, in: target, settings)
+            try offer(model, in: target, settings)
             baseFiles?.warnAboutTokenizer()
         }
     }
@@ -77,7 +84,14 @@ enum ImportCommand: ModelManagingCommand {
         _ manifest: ModelManifest, from checkpoint: Checkpoint, since start: Instant,
         _ settings: Settings
     ) {
-        checkpoint.warnAboutTokenizer()
+        let tokenizer = try? TokenizerModel(checkpoint)
+        checkpoint.warnAboutTokenizer(tokenizer)
+        if let tokenizer, tokenizer.chatTemplate == nil, !settings.wantsJSON,
+            let shape = try? ModelShape(decoding: manifest.shape), shape.generatesText,
+            shape.pooling == nil
+        {
+            Console.note("(The model has no chat template, so chats use \(tokenizer.chatFormat).)")
+        }
         let conversions = checkpoint.conversions(keepsMXFP4: manifest.version > 1)
         if settings.wantsJSON {
             var line = JSONLine(manifest)
@@ -133,16 +147,19 @@ enum ImportCommand: ModelManagingCommand {
 
     /// Says what an import has updated, and returns those earlier versions.
     private static func finishUpdate(
-        to manifest: ModelManifest, _ store: ModelStore, _ settings: Settings
+        to model: ImportedModel, _ store: ModelStore, _ settings: Settings
     ) -> [Digest] {
+        let (manifest, previous) = (model.manifest, model.previous)
         defer { settings.deleteEarlierVersions(of: manifest.digest, in: store) }
         let earlier = store.earlierVersions(of: manifest.digest)
-        guard !earlier.isEmpty else { return [] }
+        let sampling = store.model(manifest.digest)?.record?.sampling
+        guard !earlier.isEmpty || previous != nil && previous?.sampling != sampling else {
+            return []
+        }
         Console.note(
             "(Updated \(manifest.name). Other computers switch once they have copied what "
                 + "changed.)")
-        let previous = store.model(manifest.digest)?.record?.previous.flatMap { store.model($0) }
-        if let source = previous?.record?.source, source.isPlain, !source.commit.isEmpty {
+        if let source = previous?.source, source.isPlain, !source.commit.isEmpty {
             GetCommand.advise("go back", source.name(at: source.commit), as: manifest.name)
         }
         return earlier
@@ -151,15 +168,16 @@ enum ImportCommand: ModelManagingCommand {
     /// Makes the installed service serve a model that was imported with `--service`, and otherwise
     /// says who can use it.
     private static func offer(
-        _ manifest: ModelManifest, in target: TargetDirectory, _ settings: Settings
+        _ model: ImportedModel, in target: TargetDirectory, _ settings: Settings
     ) throws {
+        let manifest = model.manifest
         let variants = try target.change { ModelStore(in: $0).variants(of: manifest) }
         for variant in variants {
             Console.note(
                 "(The name now means this model. The earlier import, \(variant.short), shares its "
                     + "layers and stays available by that digest.)")
         }
-        let earlier = try target.change { finishUpdate(to: manifest, ModelStore(in: $0), settings) }
+        let earlier = try target.change { finishUpdate(to: model, ModelStore(in: $0), settings) }
         if settings.flag(.service) {
             return try target.serve(manifest, replacing: variants + earlier)
         }

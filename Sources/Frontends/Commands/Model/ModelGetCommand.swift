@@ -12,15 +12,17 @@ import Wire
 enum GetCommand: ModelManagingCommand {
     static let specification = CommandSpecification(
         "model get", "download a model from Hugging Face into the store",
-        operands: "NAME", operandCount: 1...1,
+        operands: "[NAME]", operandCount: 0...1,
         options: [
             .init(.name, .value("NAME"), "local model name (default: the name in the file)"),
+            .init(.all, .flag, "update every model that came from Hugging Face or Ollama"),
+            .init(.dryRun, .flag, "only say whether NAME, or with --all each model, has an update"),
             .init(.progress, .flag, "with --json, print progress objects before the result"),
             .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
-            "NAME is OWNER/REPOSITORY with an optional :Q4_K_M, :FILE or @REVISION suffix, the URL",
-            "of a model page or file, a local file, or a model on another of your computers or in",
+            "NAME is OWNER/REPOSITORY with an optional @REVISION, then :Q4_K_M or :FILE; the URL",
+            "of a model page or file; a local file; or a model on another of your computers or in",
             "Ollama. Run the command again to update the model on all computers, or to repair it.",
             "Downloads honor HF_ENDPOINT (default: \(HubSettings.standardEndpoint)), HF_TOKEN,",
             "HF_HOME, HF_HUB_CACHE, HF_HUB_OFFLINE and https_proxy. To resume an interrupted",
@@ -30,14 +32,25 @@ enum GetCommand: ModelManagingCommand {
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
-        let name = settings.operands[0]
         guard settings.wantsJSON || !settings.flag(.progress) else {
             throw UsageError("--progress requires --json.")
         }
-        if ModelReference.isFile(name) { return try ImportCommand.run(settings) }
+        guard settings.flag(.all) == settings.operands.isEmpty else {
+            throw UsageError("bored \(settings.command.name) needs either NAME or --all.")
+        }
+        if settings.flag(.all) || settings.flag(.dryRun) { return try ModelUpdates.run(settings) }
+        let name = settings.operands[0]
+        return try ModelReference.isFile(name) ? ImportCommand.run(settings) : get(name, settings)
+    }
+
+    /// The options that leave a pull as it would be without them.
+    static let plainOptions: Set<OptionName> = [.data, .config, .json, .progress, .all, .dryRun]
+
+    /// Downloads, copies, updates or repairs the model that a word means.
+    static func get(_ name: String, _ settings: Settings) throws -> Int32 {
         let target = try TargetDirectory(ofStore: settings)
         try ImportCommand.requireUsableName(settings)
-        let isPlain = settings.typedNames.isSubset(of: [.data, .config, .json, .progress])
+        let isPlain = settings.typedNames.isSubset(of: plainOptions)
         let store = try settings.askedStore()
         let stored = name.contains("/") || !isPlain ? nil : try store.model(named: name)
         let damaged = isPlain ? store.damagedManifests().compactMap(\.record) : []
@@ -50,7 +63,11 @@ enum GetCommand: ModelManagingCommand {
         }
         let isOllamas = try ollamaModel(name, target) != nil && source.name.hasPrefix("ollama-")
         let damageCount = store.damage().count
-        if isPlain, !isOllamas, let model = try copy(name, settings) {
+        // A model that is too large for this disk stays spread, and only the hub has news of it.
+        let isSpread =
+            source.isPlain
+            && store.missingByteCount(of: stored?.manifest.pieces ?? []) > store.spareByteCount
+        if isPlain, !isOllamas, !isSpread, let model = try copy(name, settings) {
             if stored?.hasAllPieces == false || store.damage().count > damageCount {
                 Console.note("(Copied what was missing from your other computers.)")
             }
@@ -62,7 +79,7 @@ enum GetCommand: ModelManagingCommand {
                 do {
                     return try pull(source.name, as: model.name, into: target, settings)
                 } catch ModelManagementError.downloadFailed(let error, _, isCanceled: false)
-                    where error.isOutOfReach || stored?.hasAllPieces == false
+                    where error.isOutOfReach && error.isOfListing || stored?.hasAllPieces == false
                 {
                     Console.note("(Cannot check for an update. \(error))")
                 }
@@ -107,14 +124,20 @@ enum GetCommand: ModelManagingCommand {
     }
 
     static func download(
-        _ source: String, as name: String? = nil, into target: TargetDirectory, _ settings: Settings
+        _ source: String, as name: String? = nil, into target: TargetDirectory,
+        mayUpdate: Bool = true, _ settings: Settings
     ) throws -> ImportedModel {
-        let importer = try settings.importer(into: target, as: name, isDownload: true)
+        let importer = try settings.importer(
+            into: target, as: name, isDownload: true, mayUpdate: mayUpdate)
         let ollama = try ollamaModel(source, target)
         guard ollama != nil || source.contains("/") else { throw unknown(source) }
         let model = try ollama.map(importer.importModel) ?? importer.downloadModel(source)
         if settings.string(.adapter) == nil {
-            try target.change { ModelStore(in: $0).noteOrigin(source, of: model.manifest.digest) }
+            try target.change { directory in
+                let (store, digest) = (ModelStore(in: directory), model.manifest.digest)
+                let own = source.contains("@") ? store.model(digest)?.record : nil
+                store.noteOrigin(own?.previous == nil ? source : own?.origin ?? source, of: digest)
+            }
         }
         return model
     }

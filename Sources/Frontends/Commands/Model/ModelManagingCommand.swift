@@ -48,8 +48,8 @@ extension CommandError {
             "--mmproj, --text-only and --compatible need the model's files, not a stored model."
         case .mergeNeedsName: "--adapter makes a new model. Give it a name with --name."
         case .nameTaken(let name):
-            "Model '\(name)' is already in the store, from another source. Remove it with bored "
-                + "model remove, or choose another --name."
+            "Model '\(name)' is already in the store, from another source. Delete it with bored "
+                + "rm, or choose another --name."
         case .unsupported(let source, let cause): "\(source) can't be used here. \(cause)"
         case .downloadFailed(let cause, _, _): sentence(for: cause)
         case .importFailed(let cause, let directory):

@@ -69,6 +69,14 @@ enum ModelSource {
         }
     }
 
+    /// Nil for a tokenizer alone, and for a model that can't run.
+    var shape: ModelShape? {
+        switch self {
+        case .stored(let model, _): try? ModelShape(decoding: model.manifest.shape)
+        case .checkpoint(let checkpoint, _): try? ModelShape(checkpoint)
+        }
+    }
+
     /// Reads a model's tokenizer data, such as its vocabulary, from the store or from the model's
     /// files.
     func tokenizerModel() throws -> TokenizerModel {
@@ -132,6 +140,8 @@ extension ModelStore {
         if isName { return writtenName(of: word) }
         guard let source = ModelFiles.Source(word) else {
             guard let stored = try model(named: word) else {
+                // Opening a directory explains why it is no model.
+                if Files.isDirectory(word) { _ = try ModelFiles.open(word) }
                 throw CommandError("No such file or directory: \(word)")
             }
             return stored.manifest.digest.description
@@ -145,12 +155,15 @@ extension ModelStore {
         let checkpoint = prepared(
             opened, name: stored?.name, isCompatible: false, notify: ImportPrinter.show)
         var display = ImportDisplay(isQuiet: false, printsJSON: false)
+        // The caller uses the digest, so no other computer's model has to give up its name.
+        var provenance = Provenance()
+        provenance.takesName = false
         let signed: SignedManifest
         do {
             defer { display.finish() }
             signed = try importModel(
                 checkpoint, name: stored?.name, keys: keys, isNameUnique: true, source: source,
-                handOff: { _ in nil }, progress: { display.show($0) })
+                provenance: provenance, handOff: { _ in nil }, progress: { display.show($0) })
         }
         checkpoint.warnAboutTokenizer()
         return signed.manifest.digest.description

@@ -33,12 +33,15 @@ enum MoveCommand: Command {
             Console.note("Warning: \(old) is missing, so its models stay behind.")
         }
         if isService { try prepare(move.target, for: target) }
-        var progress = CopyProgress(of: "the models")
-        do {
+        // The swarm's layers go first, so that they leave the old directory empty.
+        let moves = try target.change { [move.companion(in: $0.path), move].compactMap(\.self) }
+        for (index, each) in moves.enumerated() {
+            var progress = CopyProgress(
+                of: index == moves.count - 1 ? "the models" : "the curated swarm's layers")
             defer { progress.finish() }
             try target.change { _ in
-                try Files.makeDirectory(move.target)
-                try move.copy { progress.show($0, of: $1) }
+                try Files.makeDirectory(each.target)
+                try each.copy { progress.show($0, of: $1) }
             }
         }
         let running =
@@ -46,7 +49,7 @@ enum MoveCommand: Command {
             ? units.filter { Systemd.control(["is-active", $0]) || Systemd.hasFailed($0) } : []
         for unit in running { _ = Systemd.control(["stop", unit]) }
         let result = Result {
-            try target.change { _ in try move.finish() }
+            try target.change { _ in for each in moves { try each.finish() } }
             if isService { try admitServices(to: move.target) }
         }
         let failed = running.reversed().filter { !Systemd.restart($0) }

@@ -184,6 +184,12 @@ extension TargetDirectory {
                     digest: \.model.description)
                 return damaged.first.map { (word, [$0.model]) }
             }
+            let pulled = store.currentModels().filter { other in
+                ModelName.origin(word).map { $0 == store.origin(of: other.manifest.digest) } == true
+            }
+            guard pulled.count < 2 else {
+                throw ModelManagementError.ambiguousName(word, matchCount: pulled.count)
+            }
             let isDigest = ModelName.selects(word, digest: model.digest.description)
             return (
                 model.name,

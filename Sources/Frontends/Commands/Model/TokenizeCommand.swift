@@ -4,6 +4,7 @@ import ModelMeasurement
 import Platform
 import Templates
 import Tokenizers
+import Transformers
 
 /// `bored model tokenize`: splits a text into tokens, and prints each one's ID and string.
 enum TokenizeCommand: Command {
@@ -67,8 +68,9 @@ enum RenderCommand: Command {
             throw UsageError("bored model render needs --messages FILE.")
         }
         let chat = try ChatFile(path: path)
-        let tokenizer = try ModelSource.open(settings.operands[0], settings).tokenizer()
-        guard let template = ChatTemplate(tokenizer.model) else {
+        let source = try ModelSource.open(settings.operands[0], settings)
+        let (tokenizer, hasInputs) = (try source.tokenizer(), source.shape?.layerInputSize ?? 0 > 0)
+        guard let template = ChatTemplate(tokenizer.model, hasLayerInputs: hasInputs) else {
             throw CommandError(
                 "\(settings.operands[0]) has no chat template, and its tokens match no known model "
                     + "family.")

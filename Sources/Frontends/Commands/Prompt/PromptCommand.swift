@@ -114,15 +114,15 @@ enum PromptCommand: Command {
     /// Warns the user if a prompt runs on the tiny built-in demo model, or on a model without a
     /// chat template.
     private static func introduce(_ model: ModelTraits, _ settings: Settings) {
-        if model.name == EmbeddedModel.name {
-            Console.note(
-                "(\(EmbeddedModel.name) is a tiny demo model: expect simple language and wrong "
-                    + "facts)")
-        }
-        if model.lacksTemplate, !settings.flag(.raw) {
-            Console.note(
-                "(\(model.name) has no known chat template, so the text is continued "
-                    + "verbatim)")
-        }
+        for caveat in model.caveats(isRaw: settings.flag(.raw)) { Console.note(caveat) }
+    }
+}
+
+extension ModelTraits {
+    /// What the user should know before reading a response of this model.
+    func caveats(isRaw: Bool) -> [String] {
+        let demo = "(\(name) is a tiny demo model: expect simple language and wrong facts)"
+        let plain = "(\(name) has no known chat template, so the text is continued verbatim)"
+        return (name == EmbeddedModel.name ? [demo] : []) + (lacksTemplate && !isRaw ? [plain] : [])
     }
 }

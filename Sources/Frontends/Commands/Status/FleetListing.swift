@@ -56,8 +56,10 @@ struct FleetListing {
                     ? " for " + durationText(seconds: age / 60 * 60) : ""
                 return [name, "offline" + since, "-", "-", "-"]
             }
+            // During an update, a computer has several versions of a model.
+            var seen: Set<String> = []
             let loaded = computer.loaded.map(\.name).filter { name in
-                !models.contains { $0.isBuiltIn && $0.name == name }
+                seen.insert(name).inserted && !models.contains { $0.isBuiltIn && $0.name == name }
                     && !computer.downloads.contains { $0.name == name }
             }
             let copying = computer.downloads.map {

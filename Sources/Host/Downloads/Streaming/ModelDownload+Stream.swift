@@ -28,7 +28,7 @@ extension ModelDownload {
         case .repository(let address):
             let endpoint = address.endpoint ?? hub.settings.endpoint
             let listing = try listing(of: address, at: endpoint)
-            let choice = try ModelChoice(address.choice, from: listing)
+            let choice = try self.choice(address.choice, from: listing)
                 .with(projectorChoice, from: listing)
             var files = try sized(choice.allFiles, in: listing, at: endpoint)
             // A layer that spans two shards spans neighbors.

@@ -81,15 +81,22 @@ public final class ModelStream {
     ///   - pieces: the tensors that each piece reads, or nil for a piece that the caller still has
     ///     from an earlier run.
     ///   - checkpoint: the checkpoint that was opened from `path`.
-    public func schedule(_ pieces: [[TensorEntry]?], of checkpoint: Checkpoint)
-        throws(DownloadError)
-    {
+    ///   - usedFiles: the names of the files that go into the model, in this run or an earlier one.
+    ///     They are downloaded whole, for their checksums, and the others not at all.
+    public func schedule(
+        _ pieces: [[TensorEntry]?], of checkpoint: Checkpoint, usedFiles: Set<String>
+    ) throws(DownloadError) {
+        let used = RangeSet(usedFiles.map { pages(0..<Limits.modelFileByteCount, ofFile: $0) })
+        files.unused = RangeSet(files.entries.map(\.range)).subtracting(used)
+        download.totalByteCount -=
+            files.unused.subtracting(files.record.present).subtracting(files.hashed).byteCount
         let needs = pieces.map { $0.map { bytes(of: $0, in: checkpoint) } }
         for (index, need) in needs.enumerated() where receipts[index] == nil {
             try requireUnfreed(need ?? RangeSet())
         }
         let plan = StreamSchedule(
-            files: files.entries.map(\.range), pieces: needs, pinned: pinned,
+            files: files.entries.map(\.range).filter { used.contains($0.lowerBound) },
+            pieces: needs, pinned: pinned,
             present: files.record.present, hashed: files.hashed)
         self.plan = plan
         fetcher = fetcher(for: plan.requests)
@@ -194,13 +201,8 @@ public final class ModelStream {
 
     private func bytes(of tensors: [TensorEntry], in checkpoint: Checkpoint) -> RangeSet<Int> {
         var bytes = RangeSet<Int>()
-        func add(_ range: Range<Int>, _ fileIndex: Int) {
-            bytes.insert(contentsOf: pages(range, ofFile: checkpoint.files[fileIndex].name))
-        }
-        for tensor in tensors {
-            add(tensor.byteRange, tensor.fileIndex)
-            if let scales = tensor.scales { add(scales.byteRange, scales.fileIndex) }
-            if let scales = tensor.matrixScales { add(scales.byteRange, scales.fileIndex) }
+        for (file, range) in tensors.flatMap(\.places) {
+            bytes.insert(contentsOf: pages(range, ofFile: checkpoint.files[file].name))
         }
         return bytes
     }

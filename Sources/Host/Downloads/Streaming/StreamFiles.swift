@@ -36,6 +36,8 @@ final class StreamFiles {
     /// Whether a streaming download continues from the progress that an earlier run saved.
     let isResumed: Bool
     var record: StreamRecord
+    /// The files that go into no piece, so that only their headers are downloaded.
+    var unused = RangeSet<Int>()
     private var saved: StreamRecord?
     private let lock: FileLock
 
@@ -150,12 +152,12 @@ final class StreamFiles {
         return false
     }
 
-    /// Whether every streamed file has been hashed to its end, and matches its checksum if it has
-    /// one.
+    /// Whether every used file has been hashed to its end, and matches its checksum if it has one.
     var isVerified: Bool {
         zip(entries, record.hashes).allSatisfy { entry, hash in
-            hash.byteCount == entry.range.count
-                && entry.order.digest.map { $0.digits == hash.digits } ?? true
+            unused.contains(entry.range.lowerBound)
+                || hash.byteCount == entry.range.count
+                    && entry.order.digest.map { $0.digits == hash.digits } ?? true
         }
     }
 

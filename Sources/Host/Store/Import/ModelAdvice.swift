@@ -38,6 +38,8 @@ extension SamplingDefaults {
             temperature: number("temperature"), topK: json?["top_k"]?.integer,
             topP: number("top_p"), minP: number("min_p"),
             repetitionPenalty: number("repetition_penalty"))
+        let ids = json?["suppress_tokens"]?.array?.compactMap(\.integer) ?? []
+        suppressedIDs = Set(ids.filter(Self.isID).prefix(Self.suppressedIDLimit)).sorted()
     }
 
     var recordText: String { isEmpty ? "" : JSONLine(self).text }
@@ -51,5 +53,6 @@ extension JSONLine {
         for (name, value) in advice.values {
             add(name, raw: name == "top_k" ? "\(Int(value))" : JSONText.number(value))
         }
+        if !advice.suppressedIDs.isEmpty { add("suppress_tokens", advice.suppressedIDs) }
     }
 }

@@ -16,6 +16,11 @@ struct ModelBuilder: PieceSource {
     /// Reads a checkpoint's parameters and tokenizer. Throws if the model can't be run.
     init(_ checkpoint: Checkpoint) throws(DataError) {
         let text = try ModelStore.builder(of: checkpoint)
+        let limit = SamplingDefaults.suppressedIDLimit
+        guard SamplingDefaults(checkpoint).suppressedIDs.count <= limit else {
+            throw DataError(
+                "The model's suppress_tokens has more than \(limit) tokens, which is the limit.")
+        }
         var byteCounts = (0..<text.pieceCount).map { text.layout(of: $0).byteCount }
         if checkpoint.includesVision {
             do {

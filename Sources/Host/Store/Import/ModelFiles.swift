@@ -19,6 +19,9 @@ public enum ModelFiles {
     ///
     /// Files are memory-mapped, not loaded. An error names the file and the position in it.
     public static func open(_ path: String) throws(DataError) -> Checkpoint {
+        guard !ModelExport.isStore(path) else {
+            throw DataError("\(path) is an exported model. Add it with bored model import.")
+        }
         do {
             if Files.isDirectory(path) { return try openDirectory(path) }
             if path.hasSuffix(".safetensors") { return try openDirectory(Files.parent(of: path)) }

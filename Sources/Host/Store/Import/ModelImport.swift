@@ -182,7 +182,7 @@ extension ModelStore {
     }
 
     /// The name that a model import gives to a checkpoint, unless the user has chosen one.
-    static func name(of checkpoint: Checkpoint) -> String {
+    public static func name(of checkpoint: Checkpoint) -> String {
         usableName(((try? checkpoint.metadata.string("general.name")) ?? nil) ?? "unnamed")
     }
 }

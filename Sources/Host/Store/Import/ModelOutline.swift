@@ -21,6 +21,8 @@ public final class ModelOutline: Sendable {
     public let mtpByteCount: Int
     /// The size in bytes of the model's vision encoder; 0 if it has none.
     public let visionByteCount: Int
+    /// The name of a stored model, or the one in a model's files.
+    public let name: String
     /// The license named in the model's files, or empty.
     public let license: String
     public let advisedSampling: SamplingDefaults
@@ -56,7 +58,7 @@ public final class ModelOutline: Sendable {
         visionByteCount =
             model.manifest.visionIndex.map { Int(model.manifest.pieces[$0].byteCount) } ?? 0
         manifestVersion = model.manifest.version
-        license = model.manifest.license
+        (name, license) = (model.manifest.name, model.manifest.license)
         advisedSampling = store.advisedSampling(of: model.manifest.digest)
     }
 
@@ -72,7 +74,7 @@ public final class ModelOutline: Sendable {
         manifestVersion = builder.manifestVersion
         mtpByteCount = all.first { $0.kind == .mtp }?.byteCount ?? 0
         license = ((try? checkpoint.metadata.string("general.license")) ?? nil) ?? ""
-        advisedSampling = SamplingDefaults(checkpoint)
+        (name, advisedSampling) = (ModelStore.name(of: checkpoint), SamplingDefaults(checkpoint))
     }
 
     /// The model's parameter count. An output head tied to the embedding counts once.

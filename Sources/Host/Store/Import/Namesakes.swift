@@ -8,7 +8,7 @@ struct Namesakes {
     private let planned: ModelManifest
     /// The first stored model that has the same name as the one being imported. A name conflict
     /// error cites it.
-    private let first: ModelManifest?
+    private let first: StoredModel?
     /// The stored models that have the imported model's name and match all of its text model that
     /// has been converted so far.
     private(set) var alike: [StoredModel]
@@ -19,7 +19,7 @@ struct Namesakes {
     init(of planned: ModelManifest, from source: any PieceSource, in models: [StoredModel]) {
         self.planned = planned
         let all = models.filter { $0.manifest.name == planned.name }
-        first = all.first?.manifest
+        first = all.first
         alike = all.filter { model in
             let other = model.manifest
             return other.license == planned.license
@@ -46,8 +46,11 @@ struct Namesakes {
     /// the same text model.
     func requireOne() throws(DataError) {
         guard let first, alike.isEmpty else { return }
+        let digest = first.manifest.digest.short
         throw DataError(
-            "A different model named '\(planned.name)' already exists (\(first.digest.short)). "
-                + "Choose another name with --name, or remove that model with bored model remove.")
+            "A different model named '\(planned.name)' already exists"
+                + (first.isComplete.contains(true) ? "" : " on another of your computers")
+                + " (\(digest)). Pull or import this one with another --name, or delete that model "
+                + "with bored rm \(digest).")
     }
 }

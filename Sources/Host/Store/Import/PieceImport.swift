@@ -45,8 +45,12 @@ public final class PieceImport {
         _ checkpoint: Checkpoint, name: String?, into store: ModelStore, isDurable: Bool = true,
         isNameUnique: Bool = true, resumeKey: String? = nil, provenance: Provenance = Provenance()
     ) throws(DataError) {
+        let builder = try ModelBuilder(checkpoint)
+        let source: any PieceSource =
+            provenance.fileHashes.isEmpty
+            ? builder : try PiecePlan(builder, provenance, store: store)
         try self.init(
-            from: try ModelBuilder(checkpoint), name: name, into: store, isDurable: isDurable,
+            from: source, name: name, into: store, isDurable: isDurable,
             isNameUnique: isNameUnique, resumeKey: resumeKey, provenance: provenance)
     }
 
@@ -122,7 +126,7 @@ public final class PieceImport {
     ///
     /// - Parameter roots: the root hashes of the converted pieces in hexadecimal, by index.
     public func resume(_ roots: [Int: String]) throws(DataError) -> [Int] {
-        for index in entries.indices {
+        for index in entries.indices where entries[index] == nil {
             guard let root = roots[index].flatMap({ Bytes32(hexadecimal: $0[...]) }) else {
                 continue
             }
@@ -150,9 +154,29 @@ public final class PieceImport {
         }
     }
 
+    /// Takes over the stored pieces that were made from the same inputs. Returns whether layers
+    /// were left on other computers.
+    ///
+    /// - Parameter elsewhere: The pieces that other computers have. They count only if no layer
+    ///   has changed, so that the model keeps its places.
+    public func reuseKnownPieces(elsewhere: Set<PieceEntry> = []) throws(DataError) -> Bool {
+        let known = builder.knownPieces
+        for case (let index, let entry?) in known.enumerated() { try reuse(entry, at: index) }
+        let missing = (1...planned.layerCount).filter { entries[$0] == nil }
+        guard !known.isEmpty, missing.allSatisfy({ known[$0].map(elsewhere.contains) == true })
+        else {
+            return false
+        }
+        for case (let index, let entry?) in missing.map({ ($0, known[$0]) }) {
+            try add(entry, at: index)
+            handedOff.insert(index)
+        }
+        return !missing.isEmpty
+    }
+
     /// Takes over a stored piece as one of the imported model's, if it is on disk and intact.
-    func reuse(_ entry: PieceEntry, at index: Int, isVerified: Bool = false) throws(DataError) {
-        if !isVerified { store.verify([entry]) }
+    func reuse(_ entry: PieceEntry, at index: Int) throws(DataError) {
+        store.verify([entry])
         if store.files.isUsable(entry) { try add(entry, at: index) }
     }
 
@@ -309,11 +333,19 @@ public final class PieceImport {
         defer { lock = nil }
         if isResumable { try moveIntoStore(pieces) }
         let manifest = try builder.manifest(name: planned.name, pieces: pieces)
+        if provenance.previous != nil, !store.contains(manifest.digest), handedOff.isEmpty {
+            do { try store.tryChat(with: manifest) } catch {
+                hasInvalidWeights = true
+                try? store.removeUnused(among: made)
+                throw error
+            }
+        }
         let signed = SignedManifest(manifest, keys: keys)
         try store.giveName(to: manifest, isDurable: isDurable)
         try store.add(signed, isDurable: isDurable)
         try store.keep(builder.advisedSampling, of: manifest.digest)
         if let type = builder.modelType { store.noteModelType(type, of: manifest.digest) }
+        builder.inputs.keep(for: manifest.digest, in: store)
         if handedOff.isEmpty { try store.markKept(manifest.digest, source) }
         if isNameUnique {
             try store.recordImport(of: manifest, sampling: builder.advisedSampling, provenance)

@@ -12,6 +12,10 @@ protocol PieceSource: Sendable {
     var advisedSampling: SamplingDefaults { get }
     /// The `model_type` of the Hugging Face files that the model comes from, if it does.
     var modelType: String? { get }
+    /// What each piece is made from, for a later import to recognize. Empty if that is unknown.
+    var inputs: PieceInputs { get }
+    /// For each piece, the one of a stored model that was made from the same inputs, if any.
+    var knownPieces: [PieceEntry?] { get }
 
     /// The checkpoint tensors that building one of a model's pieces may read.
     func tensors(of index: Int) -> [TensorEntry]
@@ -28,6 +32,9 @@ protocol PieceSource: Sendable {
 }
 
 extension PieceSource {
+    var inputs: PieceInputs { PieceInputs() }
+    var knownPieces: [PieceEntry?] { [] }
+
     /// Builds the manifest that the import will produce, with zeros for the hashes.
     func plannedManifest(name: String?) throws(DataError) -> ModelManifest {
         let pieces = pieceByteCounts.map { PieceEntry(byteCount: UInt64($0), root: Digest(.zero)) }

@@ -1,3 +1,4 @@
+import Primitives
 public import Transformers
 
 /// A partial set of sampling settings, from a client's request or from a model's recommended
@@ -10,6 +11,8 @@ public struct SamplingOverrides: Hashable, Sendable {
     public var repetitionPenalty: Float?
     public var frequencyPenalty: Float?
     public var presencePenalty: Float?
+    /// The tokens that a model must never generate, unless a request biases them itself.
+    public var suppressedIDs: [Int] = []
 
     public init() {}
 
@@ -20,6 +23,7 @@ public struct SamplingOverrides: Hashable, Sendable {
         topP = advised.topP
         minP = advised.minP
         repetitionPenalty = advised.repetitionPenalty
+        suppressedIDs = advised.suppressedIDs
     }
 
     /// Creates sampling overrides in which every value is set, copied from `settings`.
@@ -39,15 +43,18 @@ public struct SamplingOverrides: Hashable, Sendable {
     public func settings(
         advised: SamplingOverrides, biases: [SamplingSettings.Bias], seed: UInt64
     ) throws(GenerationError) -> SamplingSettings {
-        try SamplingSettings(
+        let suppressed = advised.suppressedIDs.filter { id in !biases.contains { $0.id == id } }
+            .prefix(max(0, Limits.logitBiasCount - biases.count))
+            .map { SamplingSettings.Bias(id: $0, value: -SamplingSettings.biasMaximum) }
+        return try SamplingSettings(
             temperature: temperature ?? advised.temperature ?? SamplingDefaults.standardTemperature,
             topK: topK ?? advised.topK ?? 0,
             topP: topP ?? advised.topP ?? SamplingDefaults.standardTopP,
             minP: minP ?? advised.minP ?? 0,
             repetitionPenalty: repetitionPenalty ?? advised.repetitionPenalty ?? 1,
             frequencyPenalty: frequencyPenalty ?? advised.frequencyPenalty ?? 0,
-            presencePenalty: presencePenalty ?? advised.presencePenalty ?? 0, biases: biases,
-            seed: seed)
+            presencePenalty: presencePenalty ?? advised.presencePenalty ?? 0,
+            biases: biases + suppressed, seed: seed)
     }
 }
 

@@ -147,6 +147,7 @@ public struct SamplingSettings: Hashable, Sendable {
 
     public static let temperatureMaximum: Float = 100
     public static let penaltyMaximum: Float = 100
+    public static let biasMaximum: Float = 1_000
 
     /// Greedy decoding, which always picks the most likely token.
     public static let greedy = SamplingSettings(greedyWithSeed: 0)
@@ -178,7 +179,7 @@ public struct SamplingSettings: Hashable, Sendable {
         try require(biases.count <= Limits.logitBiasCount, "number of logit biases")
         let sorted = biases.sorted { $0.id < $1.id }
         for bias in sorted {
-            try require(bias.id >= 0 && bias.value.magnitude <= 1_000, "logit bias")
+            try require(bias.id >= 0 && bias.value.magnitude <= Self.biasMaximum, "logit bias")
         }
         for (left, right) in zip(sorted, sorted.dropFirst()) {
             try require(left.id < right.id, "logit bias")

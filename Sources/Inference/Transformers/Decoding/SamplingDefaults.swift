@@ -16,6 +16,11 @@ public struct SamplingDefaults: Hashable, Sendable {
     public let topP: Float?
     public let minP: Float?
     public let repetitionPenalty: Float?
+    /// The tokens that the model must never generate, in ascending order.
+    public var suppressedIDs: [Int] = []
+
+    /// The most suppressed tokens that a model may have. They must fit its record.
+    public static let suppressedIDLimit = 48
 
     /// Creates a model's recommended sampling parameters. Drops out-of-range values, so that a
     /// mistake in the model's files does not make every request fail.
@@ -57,9 +62,25 @@ public struct SamplingDefaults: Hashable, Sendable {
             topK: (try? checkpoint.metadata.integer("general.sampling.top_k")) ?? nil,
             topP: number("top_p"), minP: number("min_p"),
             repetitionPenalty: number("penalty_repeat"))
+        let ids = (try? checkpoint.metadata.integers(Checkpoint.suppressedTokensKey)) ?? nil
+        suppressedIDs = Set(ids ?? []).map { Int($0) }.filter(Self.isID).sorted()
     }
 
-    public var isEmpty: Bool { values.isEmpty }
+    /// Whether a number could be a token's ID.
+    public static func isID(_ number: Int) -> Bool { (0..<1_000_000).contains(number) }
+
+    /// Drops the suppressed tokens that a model's vocabulary lacks, and adds those of Gemma 4 12B.
+    /// It would write the marks that end images and audio, and some of its files don't list them.
+    public func completed(for shape: ModelShape) -> SamplingDefaults {
+        var result = self
+        let marks =
+            shape.architecture == .gemma4 && shape.layerCount == 48 ? [258_882, 258_883] : []
+        result.suppressedIDs = Set(suppressedIDs + marks).filter { $0 < shape.vocabularySize }
+            .sorted()
+        return result
+    }
+
+    public var isEmpty: Bool { values.isEmpty && suppressedIDs.isEmpty }
 
     /// A model's recommended sampling parameters, under the names that requests and
     /// `generation_config.json` use.

@@ -23,6 +23,9 @@ public final class EmbeddingAndHead: Sendable {
     /// The output head's matrix, (vocabularySize, hiddenSize). It is the token embedding matrix if
     /// the weights are tied.
     private let head: PanelMatrix
+    /// The Hadamard transforms that are folded into those two matrices, if any.
+    private let embeddingTransform: HadamardTransform?
+    private let headTransform: HadamardTransform?
 
     /// Loads the token embedding and output head as views into a model's first piece. Throws unless
     /// the piece's size and header match `shape`.
@@ -53,6 +56,9 @@ public final class EmbeddingAndHead: Sendable {
         headInput = HeadInput(view, norm: finalNorm, shape: shape)
         embedding = view.matrix(.embedding)
         head = shape.head.isTied ? embedding : view.matrix(.head)
+        let transform = Transforms(shape)[width: shape.hiddenSize]
+        embeddingTransform = shape.folding?.coversEmbedding == true ? transform : nil
+        headTransform = shape.folding?.coversHead == true ? transform : nil
         let tokenizer = view.section(.tokenizer)
         tokenizerBytes = view.bytes.bytes(
             in: tokenizer.offset..<tokenizer.offset + tokenizer.byteCount)
@@ -105,14 +111,19 @@ public final class EmbeddingAndHead: Sendable {
     /// Writes a token's scaled embedding, without anything else that its activations carry.
     func copyEmbedding(of id: Int, into rows: inout FloatBuffer, at offset: Int, kernels: Kernels) {
         kernels.copyRow(id, of: embedding, into: &rows, at: offset)
+        if let embeddingTransform {
+            kernels.apply(
+                embeddingTransform, isInverse: true, to: &rows, at: offset, rowCount: 1,
+                pool: SerialFor())
+        }
         guard shape.embeddingScale != 1 else { return }
         kernels.scale(row: &rows, at: offset, width: shape.hiddenSize, by: shape.embeddingScale)
     }
 
     /// Returns a token's embedding as stored, before `embed` applies the embedding scale, or nil if
-    /// the model also normalizes its embeddings.
+    /// the model also normalizes or transforms its embeddings.
     public func storedEmbedding(of id: Int) -> StoredEmbedding? {
-        embeddingNorm == nil ? embedding.storedRow(id) : nil
+        embeddingNorm == nil && embeddingTransform == nil ? embedding.storedRow(id) : nil
     }
 
     /// Computes logits from the last layer's hidden states, (rows, rowSize), by applying the final
@@ -139,6 +150,9 @@ public final class EmbeddingAndHead: Sendable {
             }
         }
         input.read(scratch.rows, rowCount, into: &scratch.normed, &scratch.streams, kernels, pool)
+        if let headTransform {
+            kernels.apply(headTransform, to: &scratch.normed, rowCount: rowCount, pool: pool)
+        }
         kernels.multiply(
             head, by: scratch.normed, rowCount: rowCount, into: &scratch.logits,
             scratch: &scratch.product, pool: pool)

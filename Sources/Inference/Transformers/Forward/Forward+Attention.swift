@@ -29,6 +29,7 @@ extension Forward {
         guard let lower = batch.segments.first?.cache.layers.lower else { return }
         let row = WideRow(shape, layer: lower + layer)
         let isBorrowing = !shape.computesKeys(inLayer: lower + layer)
+        transform(&scratch.normed, width: shape.hiddenSize, batch.rowCount, pool)
         project(weights, row, batch.rowCount, isBorrowing: isBorrowing, &scratch, pool)
         project(indexer, batch.rowCount, &scratch, pool)
         for part in batch.parts {

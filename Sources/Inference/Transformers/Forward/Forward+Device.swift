@@ -24,7 +24,7 @@ extension Forward {
         _ rowCount: Int, _ pool: some ParallelFor
     ) -> Int {
         guard kernels.device != nil, shape.rowSize == shape.hiddenSize, shape.termCount == 1,
-            !shape.isEncoder, !shape.isParallel, !shape.isDraftHead
+            !shape.isEncoder, !shape.isParallel, !shape.isDraftHead, shape.folding == nil
         else { return first }
         var block = first
         // Rounding and DeepStack run on the CPU, so activations have to be read back after a layer.

@@ -104,10 +104,11 @@ extension Forward {
     ) {
         let isGated = shape.feedForward.isGated
         let stride = isGated ? 2 * weights.width : weights.width
+        transform(&scratch.normed, width: shape.hiddenSize, rowCount, pool)
         // Helpers that also apply the activation send back a seventh of the bytes.
         let isShared =
             isGated && weights.down.format.isQuantized && weights.inputBiases.isEmpty
-            && shape.feedForward.limit == nil
+            && shape.feedForward.limit == nil && shape.folding == nil
             && kernels.shareGated(
                 weights.input, shape.feedForward.activation, by: scratch.normed, rowCount: rowCount,
                 into: &scratch.inner, spare: &scratch.wide, scratch: &scratch.product, pool: pool)

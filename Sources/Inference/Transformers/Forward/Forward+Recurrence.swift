@@ -12,12 +12,10 @@ extension Forward {
     ) {
         guard let net = shape.recurrence?.deltaNet else { return }
         let stride = net.mixedSize + net.valueSize
+        if net.decayBound == nil { makeRates(weights, net, batch.rowCount, &scratch, pool) }
+        transform(&scratch.normed, width: shape.hiddenSize, batch.rowCount, pool)
         multiply(weights.input, batch.rowCount, stride: stride, &scratch, pool)
-        if net.decayBound == nil {
-            makeRates(weights, net, batch.rowCount, &scratch, pool)
-        } else {
-            makeChannelRates(weights, net, batch.rowCount, &scratch, pool)
-        }
+        if net.decayBound != nil { makeChannelRates(weights, net, batch.rowCount, &scratch, pool) }
         // heads = the outputs for all tokens.
         for part in batch.parts {
             note(layer, part, RowLayout(stride: stride), scratch)
@@ -37,18 +35,33 @@ extension Forward {
             layout: RowLayout(offset: net.mixedSize, stride: stride),
             rowCount: batch.rowCount, width: net.valueSize, times: &scratch.heads,
             outputLayout: RowLayout(stride: net.valueSize), pool: pool)
-        keepOutputs(batch, width: net.valueSize, &scratch)
+        guard shape.folding?.groupsValueHeads == true else {
+            return keepOutputs(batch, width: net.valueSize, &scratch)
+        }
+        let perKey = net.valueHeadCount / net.keyHeadCount
+        for head in 0..<net.valueHeadCount {
+            let (turn, key) = head.quotientAndRemainder(dividingBy: net.keyHeadCount)
+            keepOutputs(
+                batch, width: net.valueSize,
+                columns: head * net.headSize..<(head + 1) * net.headSize,
+                at: (key * perKey + turn) * net.headSize, &scratch)
+        }
     }
 
     /// Copies a recurrent layer's results to the input of its output projection, skipping tokens
     /// whose outputs are not needed.
-    func keepOutputs(_ batch: Batch, width: Int, _ scratch: inout ForwardScratch) {
+    ///
+    /// - Parameter columns: The part of each row to copy, to `offset` in its new row. Nil for all.
+    func keepOutputs(
+        _ batch: Batch, width: Int, columns: Range<Int>? = nil, at offset: Int = 0,
+        _ scratch: inout ForwardScratch
+    ) {
+        let from = RowLayout(offset: columns?.lowerBound ?? 0, stride: width)
         for part in batch.parts {
             scratch.inner.copyRows(
-                of: scratch.heads,
-                RowLayout(stride: width).advanced(by: part.firstRow + part.skippedCount),
-                to: RowLayout(stride: width).advanced(by: part.firstOutput),
-                rowCount: part.outputCount, width: width)
+                of: scratch.heads, from.advanced(by: part.firstRow + part.skippedCount),
+                to: RowLayout(offset: offset, stride: width).advanced(by: part.firstOutput),
+                rowCount: part.outputCount, width: columns?.count ?? width)
         }
     }
 

@@ -17,6 +17,7 @@ public struct Forward: Sendable {
     /// Constant weights for norms that have no learned ones.
     let constants: NormConstants
     let recents: [LayerRecents]
+    private let transforms: Transforms
 
     /// Prepares a model's forward pass for sequences of up to `positionCountMaximum` tokens, capped
     /// at the model's context length.
@@ -26,7 +27,7 @@ public struct Forward: Sendable {
         self.positionCountMaximum = min(positionCountMaximum, shape.contextLength)
         rotations = Rotations(shape, positionCount: self.positionCountMaximum)
         rules = AttentionRules(shape)
-        constants = NormConstants(shape)
+        (constants, transforms) = (NormConstants(shape), Transforms(shape))
         recents = (0..<shape.layerCount).map { LayerRecents(shape, layer: $0) }
     }
 
@@ -238,6 +239,7 @@ public struct Forward: Sendable {
         _ weights: PanelMatrix, bias: FloatVector? = nil, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
+        transform(&scratch.inner, width: weights.inputCount, rowCount, pool)
         kernels.multiply(
             weights, by: scratch.inner, rowCount: rowCount, into: &scratch.branch,
             scratch: &scratch.product, pool: pool)
@@ -246,6 +248,13 @@ public struct Forward: Sendable {
                 bias: bias, to: &scratch.branch, layout: RowLayout(stride: shape.hiddenSize),
                 rowCount: rowCount, pool: pool)
         }
+    }
+
+    /// Prepares the input of matrices that have a Hadamard transform folded in, if the model's do.
+    func transform(_ rows: inout FloatBuffer, width: Int, _ rowCount: Int, _ pool: some ParallelFor)
+    {
+        guard let transform = transforms[width: width] else { return }
+        kernels.apply(transform, to: &rows, rowCount: rowCount, pool: pool)
     }
 
     /// Compacts a batch's hidden states to the tokens whose outputs are needed, and returns their

@@ -27,6 +27,7 @@ struct FourthVersionParts: OptionSet {
     static let hashedLayers = FourthVersionParts(rawValue: 1 << 18)
     static let draftHead = FourthVersionParts(rawValue: 1 << 19)
     static let separateKeys = FourthVersionParts(rawValue: 1 << 20)
+    static let folding = FourthVersionParts(rawValue: 1 << 21)
 }
 
 extension FourthVersionParts {
@@ -56,6 +57,7 @@ extension FourthVersionParts {
         if experts.usesRootSoftplus { insert(.rootSoftplus) }
         if experts.hashedLayerCount > 0 { insert(.hashedLayers) }
         if shape.isDraftHead { insert(.draftHead) }
+        if shape.folding != nil { insert(.folding) }
     }
 }
 
@@ -91,6 +93,7 @@ extension ByteWriter {
         let sizes = [experts.latentSize, experts.hashedLayerCount, shape.targetHiddenSize]
         write(varints: sizes.filter { $0 > 0 })
         write(layers: shape.attention.indexer?.fullLayers ?? [])
+        if let folding = shape.folding { write(folding) }
     }
 
     private mutating func write(varints numbers: [Int]) {
@@ -141,6 +144,7 @@ extension ShapeFields {
             shape.attention.indexer?.fullLayers = layers
             shape.attention.indexer?.keys = .separate
         }
+        if parts.contains(.folding) { shape.folding = try .init(from: &reader) }
     }
 
     private mutating func readMixers(_ parts: FourthVersionParts, _ reader: inout ByteReader)

@@ -27,6 +27,7 @@ extension ModelShape {
         own.feedForward.experts.hashedLayerCount = 0
         own.recurrence = nil
         own.ngrams = nil
+        own.folding = nil
         own.scalesLayers = false
         own.pooling = nil
         own.images = ImageParts()
@@ -108,6 +109,13 @@ extension MTPLayer {
         in checkpoint: Checkpoint, shape: ModelShape
     ) throws(CheckpointError) -> (sources: TensorSources, layout: PieceLayout)? {
         guard checkpoint.includesMTPLayer, let own = try? shape.mtpShape() else { return nil }
+        if let name = checkpoint.foldedNames.filter({ $0.hasPrefix("blk.\(shape.layerCount).") })
+            .min()
+        {
+            throw .tensor(
+                file: checkpoint.fileName(of: name), name: name, expected: "plain weights",
+                found: "a Hadamard transform")
+        }
         let sources = TensorSources(
             checkpoint: checkpoint, shape: own, firstLayer: shape.layerCount)
         var used: Set<String> = []

@@ -231,6 +231,7 @@ extension ModelShape {
         try validateNgrams()
         try validateImages()
         try validateDraftHead()
+        try validateFolding()
         try validatePieces()
     }
 

@@ -62,10 +62,15 @@ public final class PieceBuilder: Sendable {
     /// The lowest manifest version that keeps the model, without a vision encoder, from nodes which
     /// could not run it.
     public var manifestVersion: UInt8 {
+        let newest = layouts.flatMap(\.sections).compactMap(\.format.weightFormat?.rawValue).max()
+        if shape.folding != nil || newest ?? 0 > WeightFormat.nvfp4.rawValue
+            || shape.architecture.rawValue > Architecture.minimaxM3.rawValue
+        {
+            return 8
+        }
         if shape.architecture == .minimaxM3 || shape.attention.indexer?.keys == .separate {
             return 7
         }
-        let newest = layouts.flatMap(\.sections).compactMap(\.format.weightFormat?.rawValue).max()
         if shape.textCodingVersion >= 4 || newest ?? 0 > WeightFormat.float8.rawValue { return 5 }
         let known: WeightFormat = sources.keepsMXFP4 ? .mxfp4 : .q6K
         return newest ?? 0 > known.rawValue ? 3 : shape.codingVersion

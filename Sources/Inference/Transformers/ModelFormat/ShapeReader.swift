@@ -48,7 +48,6 @@ struct ShapeReader {
                 "architecture", checkpoint.architecture, Architecture.allCases.map(\.name))
         }
         shape = UncheckedShape(architecture: architecture)
-        try requirePlainWeights()
         try readReranker()
         try requireOutputHead()
         try readSizes()
@@ -65,6 +64,7 @@ struct ShapeReader {
         try readNgrams()
         try readScales()
         try readImageParts()
+        try readFolding()
         shape.isParallel =
             !shape.isEncoder && shape.hyperConnections == nil && !firstLayerHas("ffn_norm.weight")
             && !firstLayerHas("post_attention_norm.weight") && !traits.hasSingleBlocks
@@ -120,13 +120,6 @@ struct ShapeReader {
 
     /// Whether the checkpoint's first layer has a tensor. This detects optional biases and norms.
     func firstLayerHas(_ tensor: String) -> Bool { has("blk.0." + tensor) }
-
-    /// Throws if a checkpoint's weights need a Hadamard transform, which is not implemented.
-    private func requirePlainWeights() throws(CheckpointError) {
-        if checkpoint.metadata.keys.contains(where: { $0.hasPrefix("prism.hadamard.") }) {
-            throw metadata.unsupported("weight transform", "prism.hadamard", ["none"])
-        }
-    }
 
     /// Whether attention is bidirectional, in which case the model produces embeddings instead of
     /// text.
@@ -637,10 +630,10 @@ final class MetadataReader {
     private let prefix: String
     private var readKeys: Set<String> = []
 
-    init(_ checkpoint: Checkpoint) {
+    init(_ checkpoint: Checkpoint, prefix: String? = nil) {
         metadata = checkpoint.metadata
         file = checkpoint.metadata.file
-        prefix = checkpoint.architecture + "."
+        self.prefix = prefix ?? checkpoint.architecture + "."
     }
 
     /// The architecture's keys whose values nothing has asked for.

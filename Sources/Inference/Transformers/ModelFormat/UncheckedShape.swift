@@ -46,6 +46,8 @@ public struct UncheckedShape: Hashable, Sendable {
     public var ngrams: ModelShape.Ngrams?
     /// For a draft head, the hidden size of the model that it drafts for. Otherwise 0.
     public var targetHiddenSize = 0
+    /// The Hadamard transform that the inputs of matmuls need, or nil for plain weights.
+    public var folding: ModelShape.Folding?
 
     var streamCount: Int { hyperConnections?.streamCount ?? 1 }
     var residualSize: Int { streamCount &* hiddenSize }

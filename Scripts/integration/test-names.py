@@ -1,0 +1,239 @@
+#!/usr/bin/env python3
+"""Runs random pulls on three computers, and checks that a name changes only when that is asked for.
+
+Then it checks what an update downloads, exports a model, and reads Ollama's store.
+
+usage: test-names.py BORED [SEED...]    (root, iproute2)
+"""
+
+import hashlib
+import json
+import random
+import sys
+from pathlib import Path
+from subprocess import CompletedProcess
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from lab import namespaces, wide_model
+from lab.computers import Hardware
+from lab.core import Lab
+from lab.errors import expect
+from lab.household import MACHINES, Household, check
+from lab.isolation import isolated
+from lab.publisher import Files, Publisher, llama, sharded
+from lab.switch import ROUTER
+from lab.waiting import until
+
+STEP_COUNT = 24
+# Each source of a model, with its repository and its file. All GGUF files have the same name inside.
+SOURCES = {
+    "maker/tale:Q8_0": ("maker/tale", "tale-Q8_0.gguf"),
+    "maker/tale:Q2_K": ("maker/tale", "tale-Q2_K.gguf"),
+    "maker/many/poet/model.gguf": ("maker/many", "poet/model.gguf"),
+    "maker/many/coder/model.gguf": ("maker/many", "coder/model.gguf"),
+    "other/tale": ("other/tale", "tale-Q8_0.gguf"),
+}
+TEMPLATE = "{{ messages[-1].content }}"
+FAULTS = ("no template", "broken template", "infinite weights")
+
+
+class Home(Household):
+    def __init__(self, lab: Lab) -> None:
+        super().__init__(lab, [Hardware()] * 3)
+        with namespaces.entered(lab.switch.namespace):
+            self.hub = Publisher(ROUTER)
+        lab.environment |= {"HF_ENDPOINT": self.hub.url, "no_proxy": ROUTER, "BORED_THREADS": "1"}
+
+    def attempt(self, machine: str, *words: str) -> CompletedProcess[str]:
+        return self.lab.run(machine, *words, "--data", self.lab.data(machine))
+
+    def alone(self, data: str, *words: str) -> CompletedProcess[str]:
+        return self.lab.run("bench", *words, "--data", self.lab.data(data))
+
+    def gguf(self, seed: int, fault: str = "") -> bytes:
+        template = {"no template": "", "broken template": "{{ 'O'Brien' }}"}.get(fault, TEMPLATE)
+        wide_model.write(path := self.lab.directory / "made.gguf", 2, 64, 64, 1, template, seed)
+        data = path.read_bytes()
+        return data[:-256] + b"\x00\x7c" * 128 if fault == "infinite weights" else data
+
+    def meanings(self, machine: str) -> list[tuple[str, str]]:
+        models = map(json.loads, self.run(machine, "list", "--json").splitlines())
+        return sorted((each["name"], each["digest"]) for each in models)
+
+
+class Walk:
+    """One random sequence of publications and commands, beside what each name should mean."""
+
+    def __init__(self, home: Home, seed: int) -> None:
+        self.home, self.seed, self.random = home, seed, random.Random(seed)
+        self.repositories: dict[str, Files] = {}
+        self.faults: dict[str, str] = {}
+        self.first_commits: dict[str, str] = {}
+        self.digests = dict(home.meanings("desk"))
+        self.sources: dict[str, str] = {}
+        for source in SOURCES:
+            self.publish(source, "")
+        for repository in self.repositories:
+            self.first_commits[repository] = json.loads(home.hub.listings[repository])["sha"]
+
+    def publish(self, source: str, fault: str) -> None:
+        repository, path = SOURCES[source]
+        file = {path: self.home.gguf(self.random.getrandbits(32), fault)}
+        self.repositories[repository] = self.repositories.get(repository, {}) | file
+        self.home.hub.publish(repository, self.repositories[repository])
+        self.faults[source] = fault
+
+    def pull(self, machine: str, source: str, name: str) -> None:
+        if name not in self.sources and self.faults[source]:
+            self.publish(source, "")
+        done = self.home.attempt(machine, "pull", source, "--name", name, "--json")
+        is_allowed = self.sources.setdefault(name, source) == source and not self.faults[source]
+        expect((done.returncode == 0) == is_allowed, f"{source} as {name}: {done.stderr}")
+        if is_allowed:
+            digest = json.loads(done.stdout)["digest"]
+            is_told = self.digests.get(name, digest) == digest or "Updated" in done.stderr
+            expect(is_told, f"{name} has changed in silence: {done.stderr}")
+            self.digests[name] = digest
+
+    def run(self, machine: str, source: str) -> None:
+        """Runs an old revision, which may get a name, but not one that is taken."""
+        repository, path = SOURCES[source]
+        revision = f"{repository}@{self.first_commits[repository]}:{path}"
+        self.home.attempt(machine, "run", revision, "Hi", "--max-tokens", "1")
+
+    def step(self) -> None:
+        machine, name = self.random.choice(MACHINES), self.random.choice(["one", "two", "three"])
+        source = self.random.choice(list(SOURCES))
+        action = self.random.choice(["pull", "pull", "update", "update", "spoil", "run"])
+        if action in ("update", "spoil"):
+            source = self.sources.get(name, source)
+            self.publish(source, self.random.choice(FAULTS) if action == "spoil" else "")
+        print(f"seed {self.seed}: {action} {source} as {name} on {machine}", flush=True)
+        if action == "run":
+            self.run(machine, source)
+        else:
+            self.pull(machine, source, name)
+        wanted = sorted((name, self.digests[name]) for name in self.sources)
+        for each in MACHINES:
+            self.await_meanings(each, wanted)
+
+    def await_meanings(self, machine: str, wanted: list[tuple[str, str]]) -> None:
+        until(f"{machine} lists {wanted}", lambda: wanted == [
+            pair for pair in self.home.meanings(machine) if pair[0] in self.sources], 90)
+
+
+def check_names(home: Home, seed: int) -> None:
+    walk = Walk(home, seed)
+    for _ in range(STEP_COUNT):
+        walk.step()
+    check(f"in {STEP_COUNT} steps, only an update changes a name", walk.sources)
+    for name in {name for name, _ in home.meanings("desk")} - {"boredling"}:
+        home.run("desk", "rm", name)
+
+
+def check_downloads(home: Home) -> None:
+    def pull(data: str, *words: str) -> list[dict[str, object]]:
+        home.hub.sent_bytes = 0
+        done = home.alone(data, "pull", *words, "--json")
+        expect(done.returncode == 0, done.stderr)
+        return [json.loads(line) for line in done.stdout.splitlines()]
+
+    first, second = sharded(llama(1, "A")), sharded(llama(2, "A"))
+    last = max(name for name in first if name.endswith(".safetensors"))
+    home.hub.publish("maker/ode", first | {"consolidated.safetensors": bytes(4_000_000)})
+    old = pull("few", "maker/ode")[0]["digest"]
+    whole = sum(map(len, first.values()))
+    check("an unused copy of the weights stays on the hub", home.hub.sent_bytes < 1.5 * whole)
+    check("no update is found", pull("few", "--all", "--dry-run")[0]["upToDate"])
+    home.hub.publish("maker/ode", first | {last: second[last]})
+    found = pull("few", "--all", "--dry-run")[0]
+    check("a dry run finds one, and leaves it", not found["upToDate"] and found["digest"] == old)
+    new = pull("few", "--all")[0]["digest"]
+    check("an update downloads the changed file only", home.hub.sent_bytes < whole / 2)
+    check("and equals a fresh pull", old != new == pull("fresh", "maker/ode")[0]["digest"])
+
+
+def check_revisions(home: Home) -> None:
+    def said(*words: str) -> str:
+        done = home.alone("revisions", *words)
+        return done.stdout + done.stderr
+
+    def publish(files: Files) -> str:
+        home.hub.publish("maker/lay", files)
+        return "maker/lay@" + list(home.hub.commits)[-1]
+
+    first = publish(llama(3, "A"))
+    said("pull", "maker/lay")
+    said("pull", first)
+    second = publish(llama(4, "A"))
+    check("the commit that a model has can be pinned", "Updated" not in said("pull", "--all"))
+    said("pull", "maker/lay")
+    publish(llama(4, "A") | {"generation_config.json": b'{"temperature": 0.5}'})
+    check("new settings are an update, with a way back", second in said("pull", "lay"))
+    said("pull", first)
+    home.hub.sent_bytes = 0
+    done = home.alone("revisions", "run", "maker/lay", "Once", "--max-tokens", "1", "--alone")
+    check("a repository means the rollback", done.returncode == 0 and not home.hub.sent_bytes)
+    pieces = Path(home.lab.data("revisions"), "models/pieces").iterdir()
+    piece = max(pieces, key=lambda path: path.stat().st_size)
+    right = piece.read_bytes()
+    piece.write_bytes(right[:-8] + b"damaged!")
+    said("pull", "--all")
+    check("a pull of all models repairs them", piece.read_bytes() == right)
+    said("pull", "maker/lay", "--name", "second")
+    check("rm does not choose among models", home.alone("revisions", "rm", "maker/lay").returncode)
+
+
+def check_exports(home: Home) -> None:
+    folder = home.lab.directory / "export"
+    run = ("run", "ode", "Once", "--seed", "1", "--max-tokens", "20", "--alone")
+    home.alone("few", "model", "export", "ode", str(folder))
+    home.alone("offline", "model", "import", str(folder))
+    texts = [home.alone(data, *run).stdout for data in ("few", "offline")]
+    check("an export restores the model and its settings", texts[0] and texts[0] == texts[1])
+    check("and its source", "up to date" in home.alone("offline", "pull", "ode").stdout)
+    piece = max((folder / "pieces").iterdir(), key=lambda path: path.stat().st_size)
+    piece.write_bytes(piece.read_bytes()[:-8] + b"damaged!")
+    done = home.alone("other", "model", "import", str(folder))
+    check("a damaged export is refused", done.returncode and "is damaged" in done.stderr)
+
+
+def check_ollama(home: Home) -> None:
+    store = home.lab.directory / "ollama"
+    (store / "blobs").mkdir(parents=True)
+
+    def blob(data: bytes, **fields: str) -> dict[str, str]:
+        digits = hashlib.sha256(data).hexdigest()
+        (store / f"blobs/sha256-{digits}").write_bytes(data)
+        return fields | {"digest": f"sha256:{digits}"}
+
+    parts = {"model": home.gguf(9), "system": b"Be brief.", "params": b'{"mirostat": 2}'}
+    layers = [blob(data, mediaType=f"application/vnd.ollama.image.{kind}")
+              for kind, data in parts.items()]
+    manifests = [{"runner": "mlx", "digest": "sha256:" + "0" * 64},
+                 blob(json.dumps({"layers": layers}).encode(), runner="ggml")]
+    (folder := store / "manifests-v2/ollama.example/library/tutor").mkdir(parents=True)
+    (folder / "latest").write_text(json.dumps({"manifests": manifests}))
+    home.lab.environment["OLLAMA_MODELS"] = str(store)
+    done = home.alone("other", "pull", "tutor")
+    check("a list of Ollama's manifests is read", done.returncode == 0)
+    check("what is left out is named", "SYSTEM, PARAMETER mirostat" in done.stderr)
+
+
+def main() -> None:
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    with isolated(in_memory=True), Lab(Path(sys.argv[1]), Path(".build/name-logs")) as lab:
+        home = Home(lab)
+        check_downloads(home)
+        check_revisions(home)
+        check_exports(home)
+        check_ollama(home)
+        home.join()
+        for seed in sys.argv[2:] or ["1"]:
+            check_names(home, int(seed))
+
+
+if __name__ == "__main__":
+    main()
