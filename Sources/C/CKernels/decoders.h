@@ -212,13 +212,15 @@ SCALE_OF(NVFP4) {
 /// Extracts base-3 digit `index` from each byte. A byte is a fraction of 256, so multiplying it by
 /// three shifts the next digit out. Alternate bytes go separately, to leave room for the carries.
 INLINE lanes_u ternary_digits(lanes_u bytes, int index) {
+    uint32_t power = (uint32_t)(0x511B090301ul >> 8 * index) & 255u;
 #ifdef TERNARY_DIGITS
-    if (__builtin_constant_p(index)) return TERNARY_DIGITS(bytes, index);
-#endif
-    uint32_t power = (uint32_t)(0x511B090301ul >> 8 * index) & 255u, alternate = 0x00FF00FFu;
+    return TERNARY_DIGITS(bytes, (uint16_t)power);
+#else
+    const uint32_t alternate = 0x00FF00FFu;
     lanes_u even = (bytes & alternate) * power & alternate;
     lanes_u odd = (bytes >> 8 & alternate) * power & alternate;
     return (even * 3u >> 8 & alternate) | (odd * 3u & ~alternate);
+#endif
 }
 
 /// Reads quad n of a TQ1_0 block: 32 bytes of five digits, 16 more of five, then 4 of four.

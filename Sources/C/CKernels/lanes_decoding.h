@@ -81,20 +81,29 @@ INLINE lanes_u gather(panel_block b, const uint32_t *table, lanes_u index) {
     return entries;
 }
 
-/// `ternary_digits` for a constant index, in byte arithmetic, which needs no room for carries.
-INLINE lanes_u ternary_bytes(lanes_u word, const int index) {
-    lanes_bytes bytes = (lanes_bytes)word;
-    UNROLLED for (int i = 0; i < index; i++) {
-        lanes_bytes twice = bytes + bytes;
 #ifdef __x86_64__
-        // Otherwise the additions become a multiplication, which x86 lacks for bytes.
-        __asm__("" : "+v"(twice));
-#endif
-        bytes += twice;
-    }
+typedef uint16_t lanes_pairs __attribute__((ext_vector_type(2 * LANES)));
+typedef uint32_t wide_pairs __attribute__((ext_vector_type(2 * LANES)));
+
+/// The upper 16 bits of each product, which is one instruction.
+#define HIGH_PRODUCT(pairs, factor) \
+    __builtin_convertvector(        \
+        __builtin_convertvector(pairs, wide_pairs) * (factor) >> 16, lanes_pairs)
+
+/// `ternary_digits` in 16-bit arithmetic, since x86 can't multiply bytes.
+INLINE lanes_u ternary_lanes(lanes_u word, uint16_t power) {
+    lanes_pairs pairs = (lanes_pairs)word;
+    lanes_pairs even = pairs * (uint16_t)(power << 8), odd = (pairs & 0xFF00) * power;
+    return (lanes_u)(HIGH_PRODUCT(even, 3u) | (HIGH_PRODUCT(odd, 0x300u) & 0x300));
+}
+#else
+/// `ternary_digits` in byte arithmetic, which needs no room for carries.
+INLINE lanes_u ternary_lanes(lanes_u word, uint16_t power) {
+    lanes_bytes bytes = (lanes_bytes)word * (uint8_t)power;
     return (lanes_u)(bytes > 170 ? (lanes_bytes)2 : bytes > 85 ? (lanes_bytes)1 : (lanes_bytes)0);
 }
-#define TERNARY_DIGITS ternary_bytes
+#endif
+#define TERNARY_DIGITS ternary_lanes
 
 #include "codebooks.h"
 #include "decoders.h"

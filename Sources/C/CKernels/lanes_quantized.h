@@ -47,7 +47,9 @@ INLINE int bytes_ahead(const int format, const int rows, int is_first) {
     if (is_first) return FIRST_PASS_AHEAD;
 #endif
     if (BYTES_AHEAD && rows > 1) return BYTES_AHEAD;
-    // With several rows, 4-bit weights take so long to compute that memory would sit idle.
+    // Two-bit weights take so long to compute that memory would sit idle.
+    if (format == BORED_PQ2_0) return 4096;
+    // So do 4-bit weights with several rows.
     if (DOT_PREFETCH && (format == BORED_Q4_0 || format == BORED_MXFP4) && rows > 2) return 4096;
     // The hardware prefetcher needs sequential reads, and these two formats read out of order.
     return format == BORED_Q5_K ? K_HEADER : format == BORED_Q6_K ? Q6_K_HEADER : -1;

@@ -10,7 +10,7 @@ enum ExportCommand: ModelManagingCommand {
         "model export", "copy a model to a directory, for a backup or an offline computer",
         operands: "NAME DIR", operandCount: 2...2, options: [.data, .config, .json],
         notes: [
-            "DIR must hold nothing else. Pieces that only your other computers have are copied here "
+            "DIR must hold nothing else. Pieces that only other computers have are copied here "
                 + "first. bored model import DIR restores the model, with the same digest."
         ])
 
