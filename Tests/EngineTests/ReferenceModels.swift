@@ -1,5 +1,7 @@
+import Checkpoints
 import Tensors
 import TestModels
+import Testing
 import Transformers
 
 extension ReferenceModels {
@@ -12,13 +14,20 @@ extension ReferenceModels {
 
     /// - Parameter name: A model's name, which may be followed by a quantization or `-folded`.
     static func pieces(ofRandom name: String) throws -> (shape: ModelShape, pieces: [[UInt8]]) {
-        let family = name.split(separator: "-Q")[0]
-        let folded = "folded/\(name.replacing("-folded", with: "")).gguf"
-        let file =
-            name.hasSuffix("-folded")
-            ? folded : "random/rand-\(family)/rand-\(name)\(family == name ? "-F16" : "").gguf"
-        let builder = try PieceBuilder(
-            try contains(file) ? gguf(file) : MadeModels.checkpoints(MadeModels.path(name))[0])
+        let builder = try PieceBuilder(checkpoint(ofRandom: name))
         return (builder.shape, try (0...builder.shape.layerCount).map { try builder.build($0) })
+    }
+
+    static func checkpoint(ofRandom name: String) throws -> Checkpoint {
+        if name.hasSuffix("-folded") {
+            // Like the architectures, these are always generated, beside a fixed set too.
+            let folder = try #require(architectures.first) + "/../../folded"
+            let file = name.replacing("-folded", with: ".gguf")
+            let files = try MadeModels.files(folder)
+            return try GGUF.open(try #require(files.first { $0.name == file }))
+        }
+        let family = name.split(separator: "-Q")[0]
+        let file = "random/rand-\(family)/rand-\(name)\(family == name ? "-F16" : "").gguf"
+        return try contains(file) ? gguf(file) : MadeModels.checkpoints(MadeModels.path(name))[0]
     }
 }
