@@ -9,20 +9,20 @@ usage: test-names.py BORED [SEED...]    (root, iproute2)
 import hashlib
 import json
 import random
+import shutil
 import sys
 from pathlib import Path
 from subprocess import CompletedProcess
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from lab import namespaces, wide_model
-from lab.computers import Hardware
+from lab import wide_model
 from lab.core import Lab
 from lab.errors import expect
-from lab.household import MACHINES, Household, check
+from lab.household import MACHINES, check
+from lab.hub_home import HubHome
 from lab.isolation import isolated
-from lab.publisher import Files, Publisher, llama, sharded
-from lab.switch import ROUTER
+from lab.publisher import Files, llama, sharded
 from lab.waiting import until
 
 STEP_COUNT = 24
@@ -38,13 +38,7 @@ TEMPLATE = "{{ messages[-1].content }}"
 FAULTS = ("no template", "broken template", "infinite weights")
 
 
-class Home(Household):
-    def __init__(self, lab: Lab) -> None:
-        super().__init__(lab, [Hardware()] * 3)
-        with namespaces.entered(lab.switch.namespace):
-            self.hub = Publisher(ROUTER)
-        lab.environment |= {"HF_ENDPOINT": self.hub.url, "no_proxy": ROUTER, "BORED_THREADS": "1"}
-
+class Home(HubHome):
     def attempt(self, machine: str, *words: str) -> CompletedProcess[str]:
         return self.lab.run(machine, *words, "--data", self.lab.data(machine))
 
@@ -146,12 +140,16 @@ def check_downloads(home: Home) -> None:
     whole = sum(map(len, first.values()))
     check("an unused copy of the weights stays on the hub", home.hub.sent_bytes < 1.5 * whole)
     check("no update is found", pull("few", "--all", "--dry-run")[0]["upToDate"])
+    for path in Path(home.lab.data("few"), "models/manifests").glob("*.inputs"):
+        shutil.copytree(home.lab.data("few"), home.lab.data("rotten"))
+        Path(home.lab.data("rotten"), "models/manifests", path.name).write_bytes(b"\xff\n" * 9)
     home.hub.publish("maker/ode", first | {last: second[last]})
     found = pull("few", "--all", "--dry-run")[0]
     check("a dry run finds one, and leaves it", not found["upToDate"] and found["digest"] == old)
     new = pull("few", "--all")[0]["digest"]
     check("an update downloads the changed file only", home.hub.sent_bytes < whole / 2)
     check("and equals a fresh pull", old != new == pull("fresh", "maker/ode")[0]["digest"])
+    check("also if the pieces' inputs are damaged", new == pull("rotten", "ode")[0]["digest"])
 
 
 def check_revisions(home: Home) -> None:

@@ -17,14 +17,12 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from lab import namespaces
 from lab.commands import JSON, attempt
-from lab.computers import Hardware
 from lab.core import Lab, command
-from lab.household import MACHINES, Household, check
+from lab.household import MACHINES, check
+from lab.hub_home import HubHome
 from lab.isolation import isolated
-from lab.publisher import Publisher, llama
-from lab.switch import ROUTER
+from lab.publisher import llama
 from lab.waiting import until
 
 PULL = ("pull", "maker/tale", "--name", "tale", "--json")
@@ -34,13 +32,7 @@ CHAT = {
 LAYER_BYTES = 820_000
 
 
-class Home(Household):
-    def __init__(self, lab: Lab) -> None:
-        super().__init__(lab, [Hardware()] * 3)
-        with namespaces.entered(lab.switch.namespace):
-            self.hub = Publisher(ROUTER)
-        lab.environment |= {"HF_ENDPOINT": self.hub.url, "no_proxy": ROUTER, "BORED_THREADS": "1"}
-
+class Home(HubHome):
     def start_node(self, machine: str, *options: str) -> None:
         super().start_node(machine, "--layers", "2", *options)
 
