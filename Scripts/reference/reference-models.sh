@@ -18,7 +18,7 @@ archive_hash=0570c9736b5e2a239b651da18687238eeba7fc2369dcdfd8cbb009dc1321e23f
 tools=$PWD/.build/reference-tools
 models=$PWD/.build/reference-models
 tools_stamp="$tools ${conda_packages[*]} ${pip_packages[*]} $archive"
-inputs=(Scripts/reference/*.{sh,py} Tests/Vectors/mtp.py Training/{stories,words}.py)
+inputs=(Scripts/reference/*.{sh,py} Tests/Vectors/{mtp.py,deepseek41.json} Training/{stories,words}.py)
 models_stamp=$(cat "${inputs[@]}" | sha256sum)
 
 is_current() {

@@ -25,12 +25,12 @@ BLOCK_TYPES = [
 
 def convert(
     directory: Path, target: Path, kind: str = "F16", pre_tokenizer: str | None = "qwen2",
-    merges_tensors: bool = False,
+    merges_tensors: bool = False, **settings: bool,
 ) -> None:
     """Converts a Hugging Face directory to a GGUF file of type F32, F16 or BF16.
 
     Without a `pre_tokenizer`, the file has no vocabulary. With `merges_tensors`, Qwen 3.5's
-    projections that share an input become one tensor.
+    projections that share an input become one tensor. `settings` are the converter's own.
     """
     fields = conversion.ModelBase.load_hparams(directory, False)
     name = conversion.get_model_architecture(fields, conversion.ModelType.TEXT)
@@ -41,7 +41,7 @@ def convert(
     converter = conversion.get_model_class(name)
     if pre_tokenizer is None:
         changes["set_vocab"] = conversion.TextModel._set_vocab_none
-    elif name.startswith("Glm4Moe"):
+    elif name.startswith(("Glm4Moe", "GlmOcr")):
         # This family's converter expects the special tokens of its published vocabulary.
         changes["set_vocab"] = conversion.TextModel._set_vocab_gpt2
     if name.startswith("Qwen3_5"):
@@ -57,7 +57,7 @@ def convert(
         mock.patch.object(conversion.TextModel, "get_vocab_base_pre", return_value=pre_tokenizer),
         mock.patch.dict(gguf.TensorNameMap.block_mappings_cfg),
     ):
-        changed = type(name, (converter,), changes | {"model_arch": converter.model_arch})
+        changed = type(name, (converter,), changes | settings | {"model_arch": converter.model_arch})
         changed(directory, file_type, target, eager=True, hparams=own).write()
 
 

@@ -198,6 +198,19 @@ def variants(gemma, moe, long):
     lfm3 = dict(num_hidden_layers=6, head_dim=32, sliding_window=8)
     yield "lfm3", t.Lfm3Config, dict(lfm3, tie_word_embeddings=True)
     yield "lfm3-plain", t.Lfm3Config, dict(lfm3, use_sandwich_norm=False, use_attention_gate=False)
+    yield "glm4", t.Glm4Config, dict(head_dim=32)
+    inkling = dict(
+        num_hidden_layers=7, head_dim=16, swa_head_dim=16, swa_num_attention_heads=4,
+        swa_num_key_value_heads=2, unpadded_vocab_size=258, sliding_window_size=6, d_rel=8,
+        rel_extent=10, log_scaling_n_floor=12, log_scaling_alpha=0.5, intermediate_size=64,
+        n_routed_experts=5, num_experts_per_tok=2, route_scale=2.0, qk_l2_clip_threshold=5.0,
+        rel_l2_clip_threshold=4.0, mlp_gate_softcap=2.0, mlp_up_softcap=3.0,
+        final_logit_softcapping=8.0, n_layers_per_attn_res_block=2,
+        layer_types=["hybrid_sliding", "hybrid"] * 3 + ["hybrid_sliding"])
+    loop = dict(inkling, loop_layer_index_start=2, loop_layer_index_end=6, loop_gate_rank=8)
+    yield "inkling2", inkling_with_images, inkling
+    yield "inkling2-loop", inkling_with_images, loop
+    yield "inkling2-nvfp4", inkling_with_images, dict(loop, loop_num_passes=2)
 
 
 def encoders(gemma):
@@ -304,6 +317,14 @@ def minimax_with_images(**fields: Any) -> Any:
     vision = dict(hidden_size=16, intermediate_size=16, num_hidden_layers=1, num_attention_heads=2)
     return transformers.MiniMaxM3VLConfig(
         text_config=fields, vision_config=vision, projector_hidden_size=16)
+
+
+def inkling_with_images(**fields: Any) -> Any:
+    """Only with its vision encoder is Inkling saved under the published tensor names."""
+    vision = dict(hidden_size=16, num_hidden_layers=1, num_attention_heads=2, text_hidden_size=64)
+    is_looped = "loop_gate_rank" in fields
+    kind = transformers.Inkling2LoopConfig if is_looped else transformers.Inkling2Config
+    return kind(text_config=fields, vision_config=vision)
 
 
 def draw_routing(model: Any, seed: int) -> None:
@@ -477,11 +498,12 @@ def make(folder, index, name, configuration, fields):
         name == LAST_ROW or getattr(config, "use_bidirectional_attention", False)
         or config.model_type in ("bert", "roberta", "xlm-roberta", "modernbert", "nomic_bert"))
     kind = transformers.AutoModel if encoder else transformers.AutoModelForCausalLM
-    if configuration in (glm_with_images, minimax_with_images):
+    if configuration in (glm_with_images, minimax_with_images, inkling_with_images):
         kind = transformers.AutoModelForImageTextToText
     model = kind.from_config(config, attn_implementation="eager").float().eval()
     randomise(model, 1_000 + index)
-    if config.model_type in ("nemotron_h", "glm5_next", "deepseek_v4", "lfm2_moe", "minimax_m3_vl"):
+    if config.model_type in ("nemotron_h", "glm5_next", "deepseek_v4", "lfm2_moe", "minimax_m3_vl",
+                             "inkling2", "inkling2_loop"):
         draw_routing(model, index)
     generator = torch.Generator().manual_seed(7)
     target = folder / name

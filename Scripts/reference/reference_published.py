@@ -70,12 +70,55 @@ def deepseek_mxfp4(name: str, weight: Any) -> tuple[Tensors, Any]:
     }, values
 
 
-def deepseek_fp8(name: str, weight: Any) -> tuple[Tensors, Any]:
-    """Each block of 128 by 128 has a power of two as its scale."""
+def deepseek_fp8(name: str, weight: Any, block_size: int = 128) -> tuple[Tensors, Any]:
+    """Each square block has a power of two as its scale."""
     scale = (weight.abs().max() / 448).log2().ceil().exp2()
     stored = (weight / scale).to(torch.float8_e4m3fn)
-    scales = scale.expand([-(-size // 128) for size in weight.shape]).to(torch.float8_e8m0fnu)
+    counts = [-(-size // block_size) for size in weight.shape]
+    scales = scale.expand(counts).to(torch.float8_e8m0fnu)
     return {f"{name}.weight": stored, f"{name}.scale": scales}, stored.float() * scale
+
+
+def inkling_nvfp4(name: str, weight: Any) -> tuple[Tensors, Any]:
+    """Quantizes a stack of experts, each with its own scale."""
+    experts = [model_optimizer_nvfp4("", expert) for expert in weight]
+    return {
+        name: torch.stack([own[".weight"] for own, _ in experts]),
+        f"{name}_scale": torch.stack([own[".weight_scale"] for own, _ in experts]),
+        f"{name}_amax": weight.abs().amax((1, 2)),
+        f"{name}_outer_scale_denominator": torch.tensor([6.0 * 448]),
+    }, torch.stack([values for _, values in experts])
+
+
+def mxfp8(weight: Any) -> tuple[Any, Any, Any]:
+    """Returns FP8 weights, a power of two for each 32 of a row, and the values of both."""
+    groups = weight.unflatten(-1, (-1, 32))
+    scales = (groups.abs().amax(-1, keepdim=True) / 448).log2().ceil().exp2()
+    stored = (groups / scales).to(torch.float8_e4m3fn)
+    values = (stored.float() * scales).flatten(-2)
+    return stored.flatten(-2), scales.squeeze(-1).to(torch.float8_e8m0fnu), values
+
+
+def inkling_mxfp8(name: str, weight: Any) -> tuple[Tensors, Any]:
+    stored, scales, values = mxfp8(weight)
+    return {name: stored, f"{name}_scale": scales.view(torch.uint8)}, values
+
+
+def inkling_fields(fields: dict[str, Any]) -> None:
+    text = fields["text_config"]
+    text["loop_config"] = {"is_varloop": False} | {
+        grouped: text.pop("loop_" + field) for grouped, field in [
+            ("core_start", "layer_index_start"), ("core_end", "layer_index_end"),
+            ("num_passes", "num_passes"), ("gate_rank", "gate_rank")]}
+    kinds = text.pop("layer_types")
+    text["local_layer_ids"] = [layer for layer, kind in enumerate(kinds) if "sliding" in kind]
+    text["sconv_kernel_size"] = text.pop("conv_kernel_size")
+    text["model_max_length"] = text.pop("max_position_embeddings")
+
+
+def inkling_nvfp4_fields(fields: dict[str, Any]) -> None:
+    inkling_fields(fields)
+    fields["quantization_config"] = {"quant_method": "modelopt", "quant_algo": "NVFP4"}
 
 
 def deepseek4_name(name: str) -> str:
@@ -148,6 +191,10 @@ def compressed_tensors_fields(fields: dict[str, Any]) -> None:
 FORMS: dict[str, tuple[Callable[[dict[str, Any]], None], dict[str, Quantizer]]] = {
     "deepseek4-published": (deepseek4_fields, {r"\.experts\.": deepseek_mxfp4}),
     "deepseek4-fp8": (deepseek4_fields, {r"\.w(q_a|q_b|o_a|o_b)$": deepseek_fp8}),
+    "inkling2-loop": (inkling_fields, {}),
+    "inkling2-nvfp4": (
+        inkling_nvfp4_fields,
+        {r"[0-3]\.mlp\.experts\.w": inkling_nvfp4, r"[4-6]\.mlp\.experts\.w": inkling_mxfp8}),
     "glm53-published": (glm_fields, {}),
     "minimax3-published": (minimax_fields, {}),
     "nemotron-dense": (nemotron_fields, {}),
@@ -169,7 +216,7 @@ def rewrite(name: str, directory: Path, kind: Any) -> Any:
     for key, weight in plain.items():
         stem = key.removesuffix(".weight")
         for pattern, quantizer in quantizers.items():
-            if weight.dim() == 2 and re.search(pattern, stem):
+            if weight.dim() >= 2 and re.search(pattern, stem):
                 del stored[key]
                 tensors, plain[key] = quantizer(stem, weight.float())
                 stored |= tensors

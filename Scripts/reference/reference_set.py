@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any
 
 import reference_adapters as adapters
+import reference_deepseek41 as deepseek41
 import reference_drafters as drafters
 import reference_families as families
 import reference_folded as folded
@@ -62,7 +63,7 @@ CONVERTED_ARCHITECTURES = [
     "xlm-roberta", "deepseek32-sparse", "glm5-sparse", "glm52", "qwen4exp", "nemotron-dense",
     "nemotron-published", "nemotron-nvfp4", "granite3-experts", "granite4-hybrid",
     "granite4-experts", "glm53-published", "deepseek4-published", "lfm2moe", "minimax3-published",
-    "lfm3",
+    "lfm3", "glm4", "inkling2", "inkling2-loop",
 ]
 
 
@@ -137,6 +138,13 @@ def chat_results(directory: Path) -> list[dict[str, Any]]:
     return cases
 
 
+def write_apart(source: Path, target: Path) -> None:
+    """Converts a model to one GGUF file without its MTP layer, and another with only that."""
+    target.mkdir()
+    llama_cpp.convert(source, target / "model-F16.gguf", no_mtp=True)
+    llama_cpp.convert(source, target / "mtp-model-F16.gguf", mtp_only=True)
+
+
 def write_family(root: Path, family: families.Family, vocabulary: vocabularies.Vocabulary) -> None:
     name = f"rand-{family.name}"
     directory = root / "random" / name / "hf"
@@ -156,6 +164,8 @@ def write_family(root: Path, family: families.Family, vocabulary: vocabularies.V
         llama_cpp.convert(directory, file("MXFP4"))
     if family.name == "qwen35":
         llama_cpp.convert(directory, file("F16-merged"), merges_tensors=True)
+    if family.name == "qwen35moe":
+        write_apart(directory, directory.parent / "apart")
     if family.name == "llama-k":
         variants = {"F16": results(model, tokenizer, PROMPTS, 32)}
         for kind in ["Q4_K_M", "Q6_K"]:
@@ -263,6 +273,7 @@ def write_architectures(directory: Path) -> None:
     subprocess.run([sys.executable, "-s", script, directory], check=True)
     for name in CONVERTED_ARCHITECTURES:
         llama_cpp.convert(directory / name, directory / name / "model.gguf", pre_tokenizer=None)
+    deepseek41.write(directory / "deepseek41")
 
 
 def main() -> None:

@@ -116,6 +116,24 @@ def qwen_processor() -> Processor:
         lambda limit: [size(limit or DEFAULT_TOKEN_LIMIT)])
 
 
+def glm_processor() -> Processor:
+    def size(token_count: int) -> Fields:
+        # An image counts as two video frames.
+        area = 2 * (2 * PATCH) ** 2
+        return {"size": {"shortest_edge": 8 * area, "longest_edge": token_count * area}}
+
+    tokens = {
+        "image_start_token": "<|begin_of_image|>", "image_end_token": "<|end_of_image|>",
+        "image_token": "<|image|>", "video_token": "<|video|>",
+        "video_start_token": "<|begin_of_video|>", "video_end_token": "<|end_of_video|>",
+    }
+    return Processor(
+        "Glm46VProcessor", "Glm46VImageProcessor",
+        CENTERED | size(6144) | {"patch_size": PATCH, "temporal_patch_size": 2, "merge_size": 2},
+        {}, tokens, chatml("<|begin_of_image|><|image|><|end_of_image|>"),
+        lambda limit: [size(limit or DEFAULT_TOKEN_LIMIT)])
+
+
 def pixtral_processor() -> Processor:
     settings = {
         "image_mean": [0.48145466, 0.4578275, 0.40821073], "patch_size": PATCH, "resample": 3,
@@ -204,6 +222,12 @@ def models() -> Iterator[tuple[Family, Processor]]:
     }
     yield extended("mistral3", "mistral3", vision_config=pixtral), pixtral_processor()
     yield from gemma_models(extended)
+
+    glm = families.rope(1e4, partial_rotary_factor=1.0, mrope_section=[4, 6, 6]) | {"head_dim": 32}
+    tower = {key: value for key, value in qwen.items() if key != "num_position_embeddings"}
+    yield Family(
+        "glmocr", "glm_ocr_text", glm, outer={"model_type": "glm_ocr", "vision_config": tower},
+    ), glm_processor()
 
 
 def gemma_models(extended: Callable[..., Family]) -> Iterator[tuple[Family, Processor]]:

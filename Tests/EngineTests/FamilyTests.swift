@@ -11,17 +11,17 @@ import Transformers
         "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",
         "gemma4-e", "gemma4-moe", "ministral3", "granite", "olmo3", "smollm3", "lfm2",
         "glm52", "qwen4", "qwen4-moe", "nemotron", "granite4-experts", "glm53", "deepseek4",
-        "lfm2moe", "minimax3-published", "lfm3", "qwen35-folded",
+        "lfm2moe", "minimax3-published", "lfm3", "qwen35-folded", "inkling2-loop", "deepseek41",
     ]
     /// The families with recurrent layers or sparse attention, whose state is unusual.
     static let statefulNames = [
         "qwen35", "qwen35moe", "lfm2", "glm52", "qwen4-moe", "nemotron", "glm53", "deepseek4",
-        "minimax3-published", "lfm3",
+        "minimax3-published", "lfm3", "inkling2-loop", "deepseek41",
     ]
 
     /// The families that also run with a q8 cache.
     static let quantizedNames = [
-        "gptoss", "deepseek3", "gemma4-e", "nemotron", "minimax3-published",
+        "gptoss", "deepseek3", "gemma4-e", "nemotron", "minimax3-published", "inkling2-loop",
     ]
 
     private static let prompt = (0..<70).map { 3 + $0 * $0 % 211 }

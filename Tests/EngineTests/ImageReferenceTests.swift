@@ -48,7 +48,7 @@ import Transformers
     @Test(
         arguments: [
             "smolvlm", "mistral3", "qwen3vl", "qwen3vlmoe", "qwen35", "qwen35moe", "gemma3",
-            "gemma4", "gemma4-e", "qwen4",
+            "gemma4", "gemma4-e", "qwen4", "glmocr",
         ], ["hf", "gguf/model.gguf"])
     func `logits after images are those of transformers`(name: String, file: String) throws {
         var checkpoint = try ReferenceModels.checkpoint("vision/\(name)/\(file)")

@@ -26,6 +26,8 @@ extension TestTemplate {
     static let gptOSS =
         "{{ tools }}{{ '<|start|>assistant<|channel|>analysis<|message|>' }}"
         + "{{ '<|channel|>commentary ' }}"
+    static let inkling =
+        "{{ tools }}<|content_thinking|><|content_text|><|content_invoke_tool_json|>"
     static let liquid =
         "{{ 'List of tools: <|tool_list_start|>' + tools | tojson }}{{ '\n' + m.role + m.content }}"
     static let olmo =

@@ -55,6 +55,14 @@ import Testing
             template: TestTemplate.muse,
             answer: " to=self<|message|>Hm.<|eom|><|start|>assistant to=user<|message|>Yes.",
             thoughts: "Hm.", text: "Yes."),
+        Sample(
+            template: TestTemplate.inkling,
+            answer: "<|message_model|><|content_thinking|>Hm.<|end_message|><|message_model|>"
+                + "<|content_text|>I look.<|end_message|><|message_model|>find"
+                + #"<|content_invoke_tool_json|>{"name":"find","args":{"text":"a"}}<|end_message|>"#
+                + "<|message_model|>find_all<|content_invoke_tool_json|>"
+                + #"{"name":"find_all","args":{}}<|end_message|>"#,
+            thoughts: "Hm.", text: "I look.", calls: ["find", "find_all"]),
         // The template has no reasoning, so all output is text.
         Sample(
             template: TestTemplate.hermes, answer: "<think>a</think>b", thoughts: "",

@@ -32,13 +32,17 @@ enum SmallShape: String, CaseIterable, Sendable {
     /// Balanced hyper-connections, with Kimi Delta Attention and an indexer with gated keys, or
     /// with compressed attention and hash routing.
     case kimiDelta, compressed, compressedTwoTerms
+    /// Compressed attention with shared entries, delayed hyper-connections, and Engram.
+    case sharedEntries
+    /// Attention with relative positions and over the depth, with a loop of layers.
+    case looped
 
     static let ofSecondVersion: [SmallShape] = [
         .deltaNet, .latent, .latentTwoTerms, .convolutions, .borrowing, .sinks,
     ]
     static let ofFourthVersion: [SmallShape] = [
         .streams, .streamsTwoTerms, .sparse, .sparseTwoTerms, .mamba, .kimiDelta, .compressed,
-        .compressedTwoTerms, .sparseByHead,
+        .compressedTwoTerms, .sparseByHead, .sharedEntries, .looped,
     ]
 
     func make() throws -> ModelShape {
@@ -68,6 +72,8 @@ enum SmallShape: String, CaseIterable, Sendable {
             }
         case .mamba: try makeWithMamba()
         case .kimiDelta, .compressed, .compressedTwoTerms: try makeBalanced()
+        case .sharedEntries: try makeWithSharedEntries()
+        case .looped: try makeLooped()
         default: try makeOfSecondVersion()
         }
     }
@@ -253,6 +259,46 @@ enum SmallShape: String, CaseIterable, Sendable {
                 $0.feedForward.experts.hashedLayerCount = 2
             }
             $0.attention.indexer = indexer
+        }
+    }
+
+    private func makeWithSharedEntries() throws -> ModelShape {
+        try makeShape(
+            layerCount: 6, hiddenSize: 64, feedForwardSize: 40, headCount: 4, keyValueHeadCount: 1,
+            headSize: 40
+        ) {
+            $0.hyperConnections = .init(streamCount: 3, rank: 0)
+            $0.hyperConnections?.balancing = .init(roundCount: 20, epsilon: 1e-6, weighsHead: false)
+            $0.hyperConnections?.balancing?.isDelayed = true
+            ($0.attention.hasSinks, $0.rotation.size, $0.rotation.localBase) = (true, 8, 100)
+            $0.attention.compressed = .init(
+                queryRank: 24, window: 7, outputGroupCount: 2, outputRank: 18,
+                groupSizes: [0, 2, 2, 1, 1, 1])
+            $0.attention.compressed?.shared = .init(
+                sourceLayers: [false, true, false, true, false, false],
+                selectingLayers: [false, true, false, true, true, false], headCount: 3,
+                headSize: 16, selectedCount: 5, candidates: .init(layer: 3, count: 4, size: 3))
+            $0.ngrams = .init(
+                layer: 1, multipliers: [0x1234_5678_9ABD, 77, 5, .max],
+                rowCounts: [31, 37, 41, 43],
+                headSize: 6, convolutionRowCount: 0, boundaryID: 2)
+            $0.ngrams?.laterLayers = [4]
+        }
+    }
+
+    private func makeLooped() throws -> ModelShape {
+        try makeShape(
+            layerCount: 7, feedForwardSize: 40, headCount: 4, keyValueHeadCount: 2, headSize: 18
+        ) {
+            ($0.rotation, $0.attention.window) = (.absent, 9)
+            $0.attention.windowedLayers = [true, false, true, false, true, false, true]
+            $0.attention.relative = .init(
+                size: 5, reach: 14, tapCount: 4, headLimit: 4, coefficientLimit: 2,
+                growth: .init(weight: 0.3, period: 11))
+            $0.depthAttention = .init(
+                span: 1, loop: .init(start: 2, count: 2, passCount: 2, rank: 6))
+            $0.feedForward.softCaps = .init(gate: 2, up: 3)
+            ($0.feedForward.experts.count, $0.feedForward.experts.usedCount) = (5, 2)
         }
     }
 

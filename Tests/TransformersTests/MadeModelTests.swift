@@ -55,7 +55,9 @@ struct `a model of any architecture` {
             }
             if let logits = one.logits, let model {
                 // Selecting other positions changes a logit by about 0.1.
-                let limit: Float = model.shape.attention.indexer == nil ? 0.06 : 0.001
+                let attention = model.shape.attention
+                let limit: Float =
+                    attention.indexer == nil && attention.compressed == nil ? 0.06 : 0.001
                 #expect(distance(model, one.ids, logits) < limit, "\(path), \(one.ids.count) ids")
             }
             if let greedy = one.greedy, let model {

@@ -11,7 +11,7 @@ import Vision
 struct VisionModel: CustomTestStringConvertible {
     static let names = [
         "smolvlm", "smolvlm2", "qwen3vl", "qwen3vlmoe", "qwen35", "qwen35moe", "mistral3", "gemma3",
-        "gemma4", "gemma4-e",
+        "gemma4", "gemma4-e", "glmocr",
     ]
     static let all = names.flatMap { [VisionModel($0), VisionModel($0, isGGUF: true)] }
 

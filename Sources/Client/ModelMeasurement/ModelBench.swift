@@ -55,7 +55,7 @@ public struct ModelBench {
             let isLast = layer == shape.layerCount - 1
             let reached = isLast ? count : (1...count).reduce(0) { $0 + min($1, window) }
             return switch shape.mixer(ofLayer: layer) {
-            case .attention:
+            case .attention, .relativeAttention:
                 sum + Double(2 * attention.heads(ofLayer: layer).querySize * reached)
             case .latentAttention(let latent):
                 sum + Double(attention.headCount * (2 * latent.rank + shape.rotatedSize) * reached)

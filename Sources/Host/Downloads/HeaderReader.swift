@@ -22,7 +22,7 @@ struct HeaderReader {
 
     /// Opens a remote model as a checkpoint whose weights read as zeros.
     mutating func open() throws -> Checkpoint {
-        guard model.isFolder else { return try openGGUF(model.files) }
+        guard model.isFolder else { return try addMTPLayer(to: try openGGUF(model.files)) }
         var regions: [NamedRegion] = []
         for file in model.files {
             let start =
@@ -96,6 +96,19 @@ struct HeaderReader {
             parts[table.fileIndex].parts.append((table.byteRange.lowerBound, bytes))
         }
         return try GGUF.open(try parts.map { try $0.region() })
+    }
+
+    /// Adds the MTP layer of a file that follows the model's own, if there is one and it fits.
+    private mutating func addMTPLayer(to checkpoint: Checkpoint) throws -> Checkpoint {
+        guard let file = model.files.dropFirst().last, MTPFile.isOne(file.name) else {
+            return checkpoint
+        }
+        let start = try ggufHeader(of: file, firstByteCount: firstRequestByteCount)
+        let region = try sparse(file, start).region()
+        if let end = (try? GGUF.open(region))?.tensors.map(\.byteRange.lowerBound).min() {
+            headers[file.name] = start.indices.clamped(to: 0..<end)
+        }
+        return checkpoint.addingMTPLayer(from: region) ?? checkpoint
     }
 
     /// Fetches the start of a GGUF file, doubling the amount until it covers the header, whose

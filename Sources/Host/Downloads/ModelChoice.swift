@@ -85,10 +85,12 @@ public struct ModelChoice: Hashable, Sendable {
     /// Every file to download for a model, with the mmproj file last.
     var allFiles: [RepositoryFile] { files + (projector.map { [$0] } ?? []) }
 
-    /// The path of one of a model's files in a download directory. An mmproj file goes beside the
-    /// model's first file, wherever the repository has it.
+    /// The path of one of a model's files in a download directory. An mmproj or MTP file goes
+    /// beside the model's first file, wherever the repository has it.
     func path(of file: RepositoryFile, in place: String) -> String {
-        guard file.path == projector?.path else { return "\(place)/\(file.path)" }
+        guard file.path == projector?.path || MTPFile.isOne(file.name) else {
+            return "\(place)/\(file.path)"
+        }
         return Files.parent(of: "\(place)/\(files[0].path)") + "/" + file.name
     }
 

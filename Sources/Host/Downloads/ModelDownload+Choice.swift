@@ -1,4 +1,5 @@
 import Checkpoints
+import Checkpoints
 import Primitives
 
 /// Chooses among a repository's GGUF files by their headers, where their names may mislead.
@@ -25,7 +26,25 @@ extension ModelDownload {
             else { break }
             listing.files.removeAll(where: smallest.files.contains)
         }
-        return try ModelChoice(asked, from: listing)
+        var chosen = try ModelChoice(asked, from: listing)
+        if !chosen.isFolder {
+            chosen.files += mtpFile(for: chosen.files, in: listing).map { [$0] } ?? []
+        }
+        return chosen
+    }
+
+    /// The file with the MTP layer that a GGUF model lacks, if the repository has one.
+    private func mtpFile(for files: [RepositoryFile], in listing: RepositoryListing)
+        -> RepositoryFile?
+    {
+        guard let name = MTPFile.name(for: files[0].name, among: listing.files.map(\.name)),
+            let file = listing.files.first(where: { $0.name == name })
+        else { return nil }
+        let all = files + [file]
+        if fittingMTPFiles[all] == nil {
+            fittingMTPFiles[all] = outline(of: all, in: listing)?.files.last?.name == name
+        }
+        return fittingMTPFiles[all] == true ? file : nil
     }
 
     /// Whether the address of a stored model still leads to the same files as `remote`, which must
@@ -42,14 +61,19 @@ extension ModelDownload {
         -> Bool
     {
         if let known = accessories[model] { return known }
-        let choice = ModelChoice(files: model.files, isFolder: false)
+        accessories[model] = outline(of: model.files, in: listing)?.isAccessory ?? false
+        return accessories[model] == true
+    }
+
+    /// Opens GGUF files from their headers, or returns nil if that fails.
+    private func outline(of files: [RepositoryFile], in listing: RepositoryListing) -> Checkpoint? {
+        let choice = ModelChoice(files: files, isFolder: false)
         guard let address = lastListing?.address,
             let remote = try? remote(choice, named: "", address, listing)
-        else { return false }
+        else { return nil }
         var reader = HeaderReader(
             hub: hub, model: remote, note: note,
             firstRequestByteCount: Limits.headerRequestByteCount)
-        accessories[model] = (try? reader.open())?.isAccessory ?? false
-        return accessories[model] == true
+        return try? reader.open()
     }
 }

@@ -72,6 +72,8 @@ public final class ModelDownload {
     private(set) var lastListing: (address: RepositoryAddress, listing: RepositoryListing)?
     /// For each GGUF model whose header was in doubt, whether it only serves another model.
     var accessories: [GGUFModel: Bool] = [:]
+    /// Whether the last of some files has the MTP layer of the model in the others.
+    var fittingMTPFiles: [[RepositoryFile]: Bool] = [:]
     /// How many bytes covered the header of the GGUF model that was inspected last.
     private var headerByteCount = Limits.headerRequestByteCount
     /// The remote model that was opened last, with its weightless checkpoint and the byte range of

@@ -14,8 +14,13 @@ extension ModelShape {
     /// models pair the two halves of a head for RoPE, so the rows of a model that rotates adjacent
     /// dimensions were interleaved. Latent attention rotates adjacent dimensions in both formats.
     func huggingFaceRow(ofRotatedRow row: Int) -> Int {
-        guard rotation.style == .neighbouringPairs, attention.latent == nil else { return row }
         let (head, dimension) = row.quotientAndRemainder(dividingBy: attention.headSize)
+        // GLM-4 rotates adjacent dimensions there, and only GLM-OCR's are stored as halves.
+        if architecture == .glm4 {
+            let (half, pair) = dimension.quotientAndRemainder(dividingBy: attention.headSize / 2)
+            return rotation.style == .halves ? head * attention.headSize + 2 * pair + half : row
+        }
+        guard rotation.style == .neighbouringPairs, attention.latent == nil else { return row }
         return head * attention.headSize + dimension % 2 * (attention.headSize / 2) + dimension / 2
     }
 

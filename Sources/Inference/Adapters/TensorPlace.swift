@@ -24,7 +24,7 @@ struct TensorPlace {
     let dimensions: [Int]
 
     /// Locates a tensor. Returns nil if the model lacks it, or if it is one that adapters can't
-    /// change: an expert, or part of a Mamba or latent attention layer.
+    /// change: an expert, part of a Mamba or latent attention layer, or a layer of Inkling.
     ///
     /// - Parameters:
     ///   - rowCount: the first dimension in the adapter, which reveals a fused projection.
@@ -33,7 +33,9 @@ struct TensorPlace {
         var words = name.split(separator: ".").map { String($0) }
         var piece = 0
         if words.count >= 4, words[0] == "blk", let layer = Int(words[1]) {
-            guard (0..<shape.layerCount).contains(layer) else { return nil }
+            guard (0..<shape.layerCount).contains(layer), shape.depthAttention == nil else {
+                return nil
+            }
             piece = layer + 1
             words = [words.dropFirst(2).dropLast().joined(separator: "."), words[words.count - 1]]
         }

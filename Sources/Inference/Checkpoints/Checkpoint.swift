@@ -26,7 +26,8 @@ public struct TensorEntry: Hashable, Sendable {
 
     /// Where a tensor's values and scales are: the index of each file, and the bytes in it.
     public var places: [(fileIndex: Int, byteRange: Range<Int>)] {
-        [(fileIndex, byteRange)] + (scales.map { [($0.fileIndex, $0.byteRange)] } ?? [])
+        let others = [scales, matrixScales?.divisor].compactMap { $0 }
+        return [(fileIndex, byteRange)] + others.map { ($0.fileIndex, $0.byteRange) }
             + (matrixScales.map { [($0.fileIndex, $0.byteRange)] } ?? [])
     }
 

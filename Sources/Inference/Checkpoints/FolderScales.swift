@@ -41,6 +41,19 @@ extension FolderTensors {
         }
     }
 
+    /// Attaches the scales of an MXFP8 tensor, a power of two for each 32 weights of a row.
+    mutating func joinMXFP8(at index: Int, scales own: TensorEntry) throws(CheckpointError) {
+        let entry = entries[index]
+        guard entry.columnCount % 32 == 0, [.u8, .f8e8m0].contains(own.type),
+            own.shape == Array(entry.shape.dropLast(1)) + [entry.columnCount / 32]
+        else { throw wrong(own, "a scale byte for each 32 weights") }
+        entries[index].type = .f32
+        entries[index].scales = StoredScales(
+            fileIndex: own.fileIndex, byteRange: own.byteRange,
+            block: .init(
+                type: .f8e8m0, rowCount: 1, columnCount: 32, matrixColumnCount: entry.columnCount))
+    }
+
     /// Throws if an FP8 matrix has no scales, unless `keepUsed` drops it.
     func requireScales(keepUsed: (inout [TensorEntry]) -> Void) throws(CheckpointError) {
         for entry in entries where entry.type == .f8e4m3 && entry.name.hasSuffix(".weight") {

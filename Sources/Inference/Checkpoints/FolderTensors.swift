@@ -7,6 +7,11 @@ struct FolderTensors {
 
     /// Permutes the query and key projections from half-split RoPE to interleaved RoPE.
     mutating func pairHalves() throws(CheckpointError) {
+        try reorderHeads(.pairedHalves(headSize: configuration.headSize))
+    }
+
+    /// Permutes the rows of the query and key projections.
+    mutating func reorderHeads(_ places: Places) throws(CheckpointError) {
         let headSize = configuration.headSize
         let names = ["attn_q.weight", "attn_k.weight", "attn_q.bias", "attn_k.bias"]
         for index in entries.indices
@@ -16,7 +21,7 @@ struct FolderTensors {
             guard headSize > 0, headSize % 2 == 0, count % headSize == 0 else {
                 throw wrong(entry, "rows that divide into heads of \(headSize)")
             }
-            entries[index].reorder(.pairedHalves(headSize: headSize))
+            entries[index].reorder(places)
         }
     }
 
@@ -34,6 +39,28 @@ struct FolderTensors {
     mutating func exponentiateDecays() {
         for index in entries.indices where entries[index].name.hasSuffix(".ssm_a") {
             entries[index].change = .negativeExponential
+        }
+    }
+
+    /// Splits a fused expert tensor into the gate projection (even rows) and the up
+    /// projection (odd rows). A bias has one row per expert, with interleaved columns.
+    func splitInterleaved(_ both: TensorEntry) throws(CheckpointError) -> [TensorEntry] {
+        let isBias = both.shape.count == 2
+        guard both.shape.count > 1, both.shape[1] > 0, both.shape[1] % 2 == 0 else {
+            throw wrong(both, "an even number of rows for each expert")
+        }
+        return ["ffn_gate_exps", "ffn_up_exps"].enumerated().map { index, name in
+            var half = both
+            half.name = both.name.replacing("ffn_gate_up_exps", with: name)
+            half.shape[1] /= 2
+            var arrangement = both.arrangement ?? .inOrder(columnCount: both.columnCount)
+            if isBias {
+                arrangement.columns = Places().everySecond(from: index)
+            } else {
+                arrangement.rows = arrangement.rows.everySecond(from: index)
+            }
+            half.arrangement = arrangement
+            return half
         }
     }
 

@@ -67,6 +67,8 @@ public struct MatrixScales: Hashable, Sendable {
     public var byteRange: Range<Int>
     /// Whether the weights are divided by the stored values.
     var areInverse: Bool
+    /// The location of a Float32 that all stored values are divided by, if there is one.
+    var divisor: StoredScales?
 
     init(_ tensor: TensorEntry, areInverse: Bool = false) {
         (fileIndex, byteRange, self.areInverse) = (tensor.fileIndex, tensor.byteRange, areInverse)

@@ -75,6 +75,24 @@ extension HuggingFaceConfiguration {
         return value
     }
 
+    /// Reads a required list of layers from `config.json`.
+    func list(_ key: String) throws(CheckpointError) -> [Int] {
+        guard let layers = json[key]?.array?.map({ $0.integer ?? -1 }),
+            layers.count <= Limits.layerCount, layers.allSatisfy((0..<Limits.layerCount).contains)
+        else { throw wrong(key, "an array of layer numbers", json[key]) }
+        return layers
+    }
+
+    /// Records the heads of an n-gram table, whose row counts are consecutive primes.
+    mutating func addNgramHeads(count: Int, rowCountMinimum: Int) {
+        let primes = (max(2, rowCountMinimum)...).lazy.filter { number in
+            !(2...).lazy.prefix { $0 * $0 <= number }.contains { number % $0 == 0 }
+        }
+        let sizes = Array(primes.prefix(count))
+        add(sizes, for: "ple.head_vocab_sizes")
+        add(sizes.indices.map { sizes[..<$0].reduce(0, +) }, for: "ple.head_offsets")
+    }
+
     /// Reads the number of layers from `config.json`, excluding multi-token prediction layers.
     func layerCount() throws(CheckpointError) -> Int {
         let count = try size("num_hidden_layers")

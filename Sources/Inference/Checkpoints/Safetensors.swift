@@ -44,6 +44,7 @@ public enum SafetensorsDirectory {
         let configuration = try HuggingFaceConfiguration(directory, name: name)
         var folder = FolderTensors(
             entries: try readTensors(of: directory), files: files, configuration: configuration)
+        try configuration.family.joinScales(&folder)
         if configuration.family.quantizations.contains("fp8") {
             try folder.joinFourBitScales()
             try folder.joinScales(block: configuration.scaledBlock)

@@ -9,12 +9,14 @@ struct StoredRows {
     private let runs: [Range<Int>]
     private let scales: Region?
     private let matrixScales: Region?
+    private let divisor: Region?
 
     init(of entry: TensorEntry, in checkpoint: Checkpoint) {
         self.entry = entry
         region = checkpoint.files[entry.fileIndex].region
         scales = entry.scales.map { checkpoint.files[$0.fileIndex].region }
         matrixScales = entry.matrixScales.map { checkpoint.files[$0.fileIndex].region }
+        divisor = entry.matrixScales?.divisor.map { checkpoint.files[$0.fileIndex].region }
         runs = entry.arrangement.map { $0.columns.runs(count: entry.columnCount) } ?? []
     }
 
@@ -137,6 +139,9 @@ struct StoredRows {
             let index = row / (entry.rowCount / (own.byteRange.count / 4))
             let bits = matrixScales.integer(UInt32.self, at: own.byteRange.lowerBound + 4 * index)
             scale = own.areInverse ? 1 / Float(bitPattern: bits) : Float(bitPattern: bits)
+            if let divisor, let start = own.divisor?.byteRange.lowerBound {
+                scale /= Float(bitPattern: divisor.integer(UInt32.self, at: start))
+            }
         }
         let (size, first) = (entry.type.block.byteCount, scale.littleEndianBytes)
         var row: [UInt8] = []

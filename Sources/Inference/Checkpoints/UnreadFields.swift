@@ -63,7 +63,7 @@ extension HuggingFaceConfiguration {
         "aux_loss_alpha seq_aux gradient_checkpointing rescale_prenorm_residual time_step_*",
         // Tokens, which the tokenizer's files define; other heads; and MTP, which only drafts.
         "*_token_id id2label label2id classifier_* sparse_pred* vision_config mtp* num_mtp_layers",
-        "num_nextn_predict_layers",
+        "num_nextn_predict_layers dspark_*",
         // What the tensors show.
         "*_bias use_qk_norm qk_norm_type qk_layernorm qk_head_dim add_cross_attention",
         "type_vocab_size sinusoidal_pos_embds relative_attention_num_buckets mlp_layer_types",

@@ -77,6 +77,25 @@ extension Kernels {
         }
     }
 
+    /// out = softCap(gate) * sigmoid(gate) * softCap(up), in rows as `gate` reads them. The up
+    /// values are overwritten.
+    public func gate(
+        softCaps caps: (gate: Float, up: Float), gateAndUp x: inout FloatBuffer, width: Int,
+        rowCount: Int, into out: inout FloatBuffer, pool: some ParallelFor
+    ) {
+        precondition(2 * width * rowCount <= x.count && width * rowCount <= out.count)
+        nonisolated(unsafe) let (from, to) = unsafe (x.base, out.base)
+        pool.share(rowCount: rowCount, rowWork: 3 * width) { rows in
+            for row in rows {
+                let (gate, y) = unsafe (from + 2 * row * width, to + row * width)
+                unsafe bored_soft_cap(code, gate, caps.gate, width, y)
+                unsafe bored_soft_cap(code, gate + width, caps.up, width, gate + width)
+                unsafe bored_activate(code, Activation.sigmoid.code, gate, y, width, y)
+                for index in 0..<width { unsafe y[index] = y[index] * gate[width + index] }
+            }
+        }
+    }
+
     /// Applies a gated activation elementwise: out = activation(gate) * up.
     public func gate(
         _ activation: Activation, gate: borrowing FloatBuffer, up: borrowing FloatBuffer,

@@ -249,7 +249,7 @@ extension Kernels {
 
 extension CacheLayer {
     /// Describes one head of a layer that is stored as rows to the kernels.
-    fileprivate func rows(ofHead head: Int) -> bored_cached_rows {
+    func rows(ofHead head: Int) -> bored_cached_rows {
         precondition(heads.keySize == 0 && head < heads.count)
         return unsafe bored_cached_rows(
             pages: pages, page_size: pageSize, run_size: runSize, head: start + head * stride,

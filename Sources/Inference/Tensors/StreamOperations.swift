@@ -1,8 +1,7 @@
 import CKernels
 public import Primitives
 
-/// Operations on the parallel residual streams of a model with hyper-connections. A token's row
-/// holds `streamCount` streams of `width` elements each.
+/// Operations on the residual streams of a model that has several. A token's row holds `streamCount` streams of `width` elements each.
 extension Kernels {
     /// Writes the mean of each token's streams, summed in order, to `y`.
     public func average(
@@ -81,6 +80,23 @@ extension Kernels {
                     from + row * streamCount * width, weights + row * layout.stride + column,
                     sumCount, streamCount, width, to + sum * width)
             }
+        }
+    }
+
+    /// Writes a weight for each of a token's streams to `weights`: the softmax of their dot
+    /// products with `query`, divided by the square root of its size.
+    public func score(
+        streams x: borrowing FloatBuffer, query: FloatVector, streamCount: Int, rowCount: Int,
+        into weights: inout FloatBuffer
+    ) {
+        let (width, root) = (query.count, Float(query.count).squareRoot())
+        precondition(rowCount * streamCount * width <= x.count)
+        for row in 0..<rowCount {
+            let own = row * streamCount..<(row + 1) * streamCount
+            for index in own {
+                weights[index] = unsafe bored_dot(x.base + index * width, query.base, width) / root
+            }
+            softmax(&weights, own)
         }
     }
 

@@ -21,9 +21,10 @@ enum FamilyTemplates {
     ]
 
     /// Tokens of chat models whose format the vocabulary does not settle: DeepSeek, Muse, MiniMax,
-    /// Hunyuan and Command.
+    /// Hunyuan, Command and Inkling.
     private static let otherTurnTokens = [
         "<｜User｜>", "<|eot|>", "[e~[", "<｜hy_User｜>", "<|START_OF_TURN_TOKEN|>",
+        "<|message_model|>",
     ]
 
     /// Returns nil for a vocabulary without tokens for chats, whose model only continues text.

@@ -207,7 +207,7 @@ enum SpecialNames {
         "<|call|>", "<|flush|>", "<|calls|>",
         "<end_of_turn>", "<|endoftext|>", "<|eom_id|>", "<EOT>", "_<EOT>", "[EOT]", "[EOS]",
         "<|end_of_text|>", "<end_of_utterance>", "<eos>", "<turn|>", "<|tool_response>",
-        "<｜end▁of▁sentence｜>", "</s>",
+        "<｜end▁of▁sentence｜>", "</s>", "<|content_model_end_sampling|>",
     ]
 
     /// The conventional names of each fill-in-the-middle token, with the GGUF metadata keys that
@@ -255,6 +255,11 @@ enum SpecialNames {
         ["<|channel|>", "<|message|>", "<|start|>", "<|constrain|>", "<|end|>"],
         // Muse
         ["<|eom|>", "<|start|>", "<|message|>"],
+        // Inkling
+        [
+            "<|message_model|>", "<|content_thinking|>", "<|content_text|>",
+            "<|content_invoke_tool_json|>", "<|end_message|>",
+        ],
         // Gemma 4
         ["<|channel>", "<channel|>", "<|tool_call>", "<tool_call|>", "<|\"|>"],
         // Kimi

@@ -20,12 +20,15 @@ extension Limits {
     /// The positions in a pooled group, and in the window of compressed attention. Published models
     /// have up to 128.
     static let recentRowCount = 1_024
+    /// The distances that have a position bias of their own. Published models have 1,024.
+    static let biasedDistanceCount = 1 << 14
     /// The rounds that balance a hyper-connection. Published models have 20.
     static let balancingRoundCount = 256
-    /// The length of the longest n-gram with an embedding, and the number of heads over all
-    /// lengths. Published models have 3 and 16.
+    /// The length of the longest n-gram with an embedding, the number of layers that add such
+    /// embeddings, and the number of all their heads. Published models have up to 4, 2 and 48.
+    static let ngramLayerCount = 8
     static let ngramLength = 8
     static let ngramHeadCount = 256
-    /// The number of weights in an n-gram table. The largest published one has a fifth of this.
+    /// The number of weights in an n-gram table. The largest published one has 0.72 of this.
     static let ngramWeightCount = 1 << 38
 }

@@ -31,6 +31,8 @@ protocol VisionFamily: Sendable {
     var positionRowCount: Int { get }
     /// The weights of the projector, which turns the last layer's patches into image tokens.
     var projectorSections: [VisionSection] { get }
+    /// The inner size of a gated MLP in the projector, or 0 if it has none.
+    var gatedProjectorSize: Int { get }
 
     /// Locates a vision encoder's weight in its model's files, given the usual place for it.
     func source(of section: VisionSection, usual: WeightSource, in files: VisionFiles)
@@ -66,6 +68,7 @@ extension VisionFamily {
         size.width % shape.tokenSide == 0 && size.height % shape.tokenSide == 0
     }
 
+    var gatedProjectorSize: Int { 0 }
     var frequencies: (row: [Double], column: [Double])? { nil }
 
     func projectDeepStack(_ index: Int, of batch: PatchBatch, in pass: VisionPass) -> Activations? {
@@ -75,13 +78,17 @@ extension VisionFamily {
 
 /// The structure of a vision transformer's layers.
 struct LayerTraits {
-    /// Whether a vision transformer has LayerNorm and biases, rather than RMSNorm and no biases.
+    /// Whether a vision transformer's linear layers have biases. Its norms are then LayerNorm,
+    /// unless it `keepsRMSNorm`.
     var hasBiases = false
+    var keepsRMSNorm = false
     /// Whether a vision transformer's MLP multiplies its activation by a second projection.
     var isGated = false
     /// Whether patch embeddings are normalized before a vision transformer's first layer.
     var normsEmbeddings = false
-    /// Whether a vision transformer also normalizes each query, key and value head and the outputs
-    /// of attention and the MLP. Its attention scores are then not scaled.
+    /// Whether a vision transformer normalizes each query and key head.
+    var normsHeads = false
+    /// Whether a vision transformer also normalizes each value head and the outputs of attention
+    /// and the MLP. Its attention scores are then not scaled.
     var hasExtraNorms = false
 }

@@ -118,9 +118,9 @@ extension VisionFiles {
     }
 
     /// Reads the epsilon of a vision transformer's norms.
-    func epsilon(_ key: String) throws(CheckpointError) -> Float {
+    func epsilon(_ key: String, or fallback: Double = 1e-6) throws(CheckpointError) -> Float {
         let stored = try tensors.metadata.double("clip.vision.attention.layer_norm_epsilon")
-        return Float(stored ?? value(key)?.number ?? 1e-6)
+        return Float(stored ?? value(key)?.number ?? fallback)
     }
 
     func ropeBase(or fallback: Float) -> Float {
@@ -142,7 +142,7 @@ extension VisionFiles {
 
     /// Reads the settings that all families of vision encoders share, over a family's defaults.
     func readCommon(into shape: inout VisionShape) throws(CheckpointError) {
-        let isQwen = shape.kind == .qwen3VL
+        let isQwen = [.qwen3VL, .glmOCR].contains(shape.kind)
         shape.layerCount = try count(
             isQwen ? "depth" : "num_hidden_layers", gguf: "block_count", or: shape.layerCount,
             range: VisionShape.layerCounts)

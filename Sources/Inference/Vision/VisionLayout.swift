@@ -58,8 +58,10 @@ struct VisionLayout {
         let traits = shape.kind.family.traits
         let (width, heads, inner) = (shape.hiddenSize, shape.attentionSize, shape.feedForwardSize)
         var norms = [("ln1", width), ("ln2", width)]
-        if traits.hasExtraNorms {
+        if traits.normsHeads {
             norms += [("attn_q_norm", shape.headSize), ("attn_k_norm", shape.headSize)]
+        }
+        if traits.hasExtraNorms {
             norms += [("attn_post_norm", width), ("ffn_post_norm", width)]
         }
         var linears = ["attn_q", "attn_k", "attn_v"].map { ($0, heads, width) }
@@ -68,7 +70,7 @@ struct VisionLayout {
         ]
         if traits.isGated { linears.append(("ffn_gate", inner, width)) }
         var sections = norms.flatMap {
-            VisionSection.norm(prefix + $0, $1, hasBias: traits.hasBiases)
+            VisionSection.norm(prefix + $0, $1, hasBias: traits.hasBiases && !traits.keepsRMSNorm)
         }
         for (name, outputCount, inputCount) in linears {
             sections += VisionSection.linear(

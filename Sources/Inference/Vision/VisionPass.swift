@@ -61,7 +61,8 @@ final class VisionPass {
         let rowCount = tokenCount * shape.patchesPerToken
         let width = max(
             shape.hiddenSize, shape.attentionSize, shape.feedForwardSize, shape.patchValueCount)
-        let count = max(rowCount * width, tokenCount * shape.outputSize)
+        let tokenWidth = max(shape.outputSize, family.gatedProjectorSize)
+        let count = max(rowCount * width, tokenCount * tokenWidth)
         var cache = KeyValueCache(
             KeyValueLayout(layerCount: 1, headCount: shape.headCount, headSize: shape.headSize),
             capacity: grid.count)
@@ -70,12 +71,12 @@ final class VisionPass {
         (self.grid, self.kernels, self.pool, self.rowCount) = (grid, kernels, pool, rowCount)
         (first, second) = (Activations(count: count), Activations(count: count))
         wide = Activations(
-            count: rowCount * max(shape.attentionSize, traits.isGated ? 2 * width : 0))
+            count: max(rowCount * shape.attentionSize, traits.isGated ? 2 * count : 0))
         clamped = Activations(count: shape.options.contains(.clampedLinears) ? count : 0)
         attentionScratch = FloatBuffer(
             count: Kernels.attentionScratchCount(queryHeadCount: shape.headCount, cache: cache))
         productScratch = ProductScratch(
-            rowCount: rowCount, inputCount: max(width, shape.mergedSize, shape.outputSize))
+            rowCount: rowCount, inputCount: max(width, shape.mergedSize, tokenWidth))
         self.cache = cache
     }
 
@@ -198,7 +199,7 @@ extension VisionPass {
         norm(prefix + "ln1", batch.state, into: first, rowCount: count)
         for (name, heads) in [("attn_q", batch.queries), ("attn_k", keys), ("attn_v", values)] {
             linear(prefix + name, first, into: heads, rowCount: count)
-            if traits.hasExtraNorms {
+            if heads === values ? traits.hasExtraNorms : traits.normsHeads {
                 let weight = weights.optionalVector(prefix + name + "_norm.weight")
                 kernels.norm(
                     heads: &heads.buffer, layout: layout, rowCount: count,
@@ -236,13 +237,7 @@ extension VisionPass {
         let (count, width) = (batch.count, shape.feedForwardSize)
         norm(prefix + "ln2", batch.state, into: second, rowCount: count)
         if traits.isGated {
-            for (name, offset) in [("ffn_gate", 0), ("ffn_up", width)] {
-                let layout = RowLayout(offset: offset, stride: 2 * width)
-                linear(prefix + name, second, into: wide, layout: layout, rowCount: count)
-            }
-            kernels.gate(
-                shape.activation, gateAndUp: wide.buffer, width: width, rowCount: count,
-                into: &second.buffer, pool: pool)
+            gate(prefix + "ffn_gate", prefix + "ffn_up", rowCount: count)
         } else {
             linear(prefix + "ffn_up", second, into: first, rowCount: count)
             activate(shape.activation, first, into: second, count: count * width)
@@ -314,6 +309,18 @@ extension VisionPass {
 
     func activate(_ activation: Activation, _ x: Activations, into y: Activations, count: Int) {
         kernels.activate(activation, x.buffer, count: count, into: &y.buffer, pool: pool)
+    }
+
+    /// Replaces the rows in the second scratch buffer with activation(gate) * up.
+    func gate(_ gate: String, _ up: String, rowCount: Int) {
+        let width = weights.matrix(up + ".weight").outputCount
+        for (name, offset) in [(gate, 0), (up, width)] {
+            let layout = RowLayout(offset: offset, stride: 2 * width)
+            linear(name, second, into: wide, layout: layout, rowCount: rowCount)
+        }
+        kernels.gate(
+            shape.activation, gateAndUp: wide.buffer, width: width, rowCount: rowCount,
+            into: &second.buffer, pool: pool)
     }
 
     /// Applies a projector's MLP, two linear layers around an exact GELU, to image tokens in the

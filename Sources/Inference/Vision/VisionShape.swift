@@ -8,7 +8,7 @@ struct VisionShape: Hashable, Sendable {
     /// The family of a vision encoder, by its number in a piece.
     enum Kind: UInt8, CaseIterable, Sendable {
         case smolVLM = 1
-        case qwen3VL, pixtral, gemma3, gemma4
+        case qwen3VL, pixtral, gemma3, gemma4, glmOCR
 
         var family: any VisionFamily.Type {
             switch self {
@@ -17,6 +17,7 @@ struct VisionShape: Hashable, Sendable {
             case .pixtral: Pixtral.self
             case .gemma3: Gemma3.self
             case .gemma4: Gemma4.self
+            case .glmOCR: GLMOCR.self
             }
         }
     }

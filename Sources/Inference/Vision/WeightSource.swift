@@ -48,6 +48,13 @@ struct WeightSource: Sendable {
         elements = { [$0 * width + $1] }
     }
 
+    /// Orders the columns of a matrix that merges a token's patches by patch first, as a piece has
+    /// them. Checkpoints order them by channel.
+    mutating func orderByPatch(_ shape: VisionShape) {
+        let (width, count) = (shape.hiddenSize, shape.patchesPerToken)
+        elements = { row, column in [(row * width + column % width) * count + column / width] }
+    }
+
     /// Checks the tensors of a vision encoder's weight, and returns the format that a piece stores
     /// it in if it is a matrix.
     func format(in checkpoint: Checkpoint) throws(CheckpointError) -> WeightFormat {

@@ -114,8 +114,8 @@ public enum ModelFiles {
     /// Throws if the directory has several models.
     private static func onlyGGUF(in folder: String) throws -> String? {
         let files = modelFiles(in: folder).filter { name in
-            // `mmproj` files hold a model's vision projector, not a model.
-            isGGUF(name) && ProjectorName(name) == nil
+            // `mmproj` and `mtp` files hold a part of a model.
+            isGGUF(name) && ProjectorName(name) == nil && !MTPFile.isOne(name)
                 && (PartName(name).map { $0.number == 1 } ?? true)
         }
         guard files.count > 1 else { return files.first.map { folder + "/" + $0 } }
@@ -144,7 +144,12 @@ public enum ModelFiles {
         let regions = try parts(ofGGUF: path).map { part in
             NamedRegion(name: Files.name(of: part), region: try MappedFile.open(part))
         }
-        return try GGUF.open(regions)
+        let (checkpoint, folder) = (try GGUF.open(regions), Files.parent(of: path))
+        guard let name = MTPFile.name(for: regions[0].name, among: modelFiles(in: folder)),
+            let region = try? MappedFile.open(folder + "/" + name)
+        else { return checkpoint }
+        return checkpoint.addingMTPLayer(from: NamedRegion(name: name, region: region))
+            ?? checkpoint
     }
 
     /// All parts of the model that a GGUF file belongs to, in order. The count comes from the

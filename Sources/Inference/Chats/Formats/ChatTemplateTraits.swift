@@ -77,7 +77,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
         writesCallIDs =
             wantsShortIDs || has("{{ tool_call_id") || Self.writes("tool_call_id", has)
         hasThreeEfforts = has("no_think/low/high")
-        hasChannels = has("<|channel") || has("to=self<|message|>")
+        hasChannels = has("<|channel") || has("to=self<|message|>") || has("<|content_text|>")
         thoughts = ReasoningFormat(has)
     }
 
@@ -126,6 +126,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
         if has("<|tool_call_argument_begin|>") { return .kimi }
         if has("<｜tool▁sep｜>") { return has("```json") ? .olderDeepSeek : .deepSeek }
         if has("<|channel|>commentary") { return .messages }
+        if has(ToolCallDelimiters.inkling.call.start) { return .inkling }
         return has("<|tool_call>call:") ? .gemma : nil
     }
 }

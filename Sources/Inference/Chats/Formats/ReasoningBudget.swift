@@ -32,7 +32,7 @@ public struct ReasoningBudget: TokenForcing {
             endings = [encode(marks.end == "</think>" ? "\n</think>" : marks.end)]
         case .messages(let marks):
             // The model may follow up with a tool call. If it reasons again, it has to respond.
-            endings = [marks.end, marks.end + MessageMarks.next + marks.answer].map(encode)
+            endings = [marks.end, marks.end + marks.next + marks.answer].map(encode)
         }
     }
 

@@ -116,7 +116,7 @@ public struct ReasoningParser: Sendable {
         }
         switch (state, form) {
         case (.beginning, .between(let marks)): return begin(marks)
-        case (.beginning, .messages): return readHeader(&parts)
+        case (.beginning, .messages(let marks)): return readHeader(marks, &parts)
         case (_, .messages(let marks)):
             guard readBody(upTo: [marks.end], &parts) != nil else { return false }
             if state == .text, isInValue(&parts) {
@@ -172,19 +172,19 @@ public struct ReasoningParser: Sendable {
     /// Parses a message header in a model's output, such as gpt-oss's
     /// `<|channel|>analysis<|message|>` or Muse's ` to=user<|message|>`. A start-of-message marker
     /// may precede it.
-    private mutating func readHeader(_ parts: inout [Part]) -> Bool {
+    private mutating func readHeader(_ marks: MessageMarks, _ parts: inout [Part]) -> Bool {
         var scanner = ToolScanner(buffer)
         let header: String
         do throws(ToolScanner.Stop) {
-            _ = try scanner.skip(MessageMarks.next)
-            let start = scanner
+            _ = try scanner.skip(marks.next)
+            let start = scanner.index
             var isHeader = false
-            for opening in ["<|channel|>", " to=", MessageMarks.body] where !isHeader {
-                isHeader = try scanner.skip(opening)
-            }
+            for opening in marks.openings where !isHeader { isHeader = try scanner.skip(opening) }
             guard isHeader else { throw .mismatch }
-            scanner = start
-            header = try scanner.text(upTo: MessageMarks.body, limit: Limits.toolNameByteCount)
+            guard let end = marks.endOfHeader(in: buffer[start...]) else {
+                throw buffer.count - start > Limits.toolNameByteCount ? .mismatch : .incomplete
+            }
+            (header, scanner.index) = (String(decoding: buffer[start..<end], as: UTF8.self), end)
         } catch {
             guard error == .mismatch else { return false }
             state = .text
@@ -202,7 +202,10 @@ public struct ReasoningParser: Sendable {
             state = .text
             separator = ""
             parts.append(.text("<|channel|>commentary to=\(recipient)" + MessageMarks.body))
-        } else if header.contains("analysis") || recipient == "self" {
+        } else if header.hasSuffix(ToolCallDelimiters.inkling.call.start) {
+            (state, separator) = (.text, "")
+            parts.append(.text(ToolCallDelimiters.inkling.call.start))
+        } else if MessageMarks.beginsThoughts(header) {
             beginThoughts()
         } else {
             state = .text
@@ -271,6 +274,8 @@ enum ReasoningFormat: Hashable, Sendable {
             self = .messages(.channels)
         } else if has("to=self<|message|>") {
             self = .messages(.recipients)
+        } else if has("<|content_thinking|>") {
+            self = .messages(.contents)
         } else if has("<think{}>"), has("':opensource'") {
             self = .between(ToolCallDelimiters.Pair("<think:opensource>", "</think:opensource>"))
         } else if let (start, end) = tags.first(where: { has($0.0) }) {
@@ -285,27 +290,4 @@ enum ReasoningFormat: Hashable, Sendable {
         guard case .between(let marks) = self else { return false }
         return promptEnd.trimmed.hasSuffix(marks.start)
     }
-}
-
-/// The control tokens that delimit messages, for models such as gpt-oss that write reasoning, tool
-/// calls and the final response as separate messages.
-struct MessageMarks: Hashable, Sendable {
-    /// The headers that a model writes before a reasoning message (`thoughts`) and before its final
-    /// response (`answer`).
-    var thoughts: String
-    var answer: String
-    var end: String
-
-    /// The control token that separates a message's header from its body in a model's output.
-    static let body = "<|message|>"
-    /// The tokens that a model writes to start another assistant message within one response.
-    static let next = "<|start|>assistant"
-
-    /// The message delimiters of gpt-oss, whose headers name a channel: `analysis` or `final`.
-    static let channels = MessageMarks(
-        thoughts: "<|channel|>analysis<|message|>", answer: "<|channel|>final<|message|>",
-        end: "<|end|>")
-    /// The message delimiters of Muse models, whose headers name a recipient: `self` or `user`.
-    static let recipients = MessageMarks(
-        thoughts: " to=self<|message|>", answer: " to=user<|message|>", end: "<|eom|>")
 }

@@ -75,11 +75,10 @@ public struct ResponseStops: TextStops {
             guard !start.starts(with: rest) else { return nil }
             place = .speech
             return ""
-        case (.beginning, .messages):
-            let body = Array(MessageMarks.body.utf8)
-            guard let end = buffer.firstRange(of: body)?.upperBound else { return nil }
+        case (.beginning, .messages(let marks)):
+            guard let end = marks.endOfHeader(in: buffer[...]) else { return nil }
             let header = take(end)
-            place = header.contains("analysis") || header.contains("to=self") ? .thoughts : .speech
+            place = MessageMarks.beginsThoughts(header) ? .thoughts : .speech
             return header
         case (.thoughts, .between(let marks)): return read(upTo: marks.end, then: .space)
         case (.thoughts, .messages(let marks)): return read(upTo: marks.end, then: .beginning)

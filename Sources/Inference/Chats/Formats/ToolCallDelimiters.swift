@@ -164,6 +164,10 @@ extension ToolCallDelimiters {
         call: Pair("<|channel|>commentary to=functions.", ""),
         nameEnd: " <|constrain|>json<|message|>")
 
+    /// The control token before a call of Inkling, which is a JSON object with a name and `args`.
+    static let inkling = ToolCallDelimiters(
+        call: Pair("<|content_invoke_tool_json|>", ""), nameEnd: "")
+
     /// The delimiters around Python-style tool calls in LFM2 (`liquid`) and OLMo 3. LFM2's are
     /// control tokens, which may be missing from the decoded text.
     static let liquid = Pair("<|tool_call_start|>", "<|tool_call_end|>")

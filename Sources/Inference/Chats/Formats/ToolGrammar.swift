@@ -38,6 +38,13 @@ struct ToolGrammar {
             return .choice([array, .repetition(of: .choice(named), minimum: 1, maximum: maximum)])
         case .python(let marks): return list(marks.start, "\n", marks.end)
         case .tagged: return list("", "\n", "")
+        case .marked(.inkling):
+            return .choice(
+                functions.map { function in
+                    let header = "<|message_model|>" + function.name + form.marks.call.start
+                    let start = "{\"name\":\(JSONText.quoted(function.name)),\"args\":"
+                    return .sequence([.literal(header + start), function.arguments, "}"])
+                })
         case .marked(let marks):
             guard thoughts == .messages(.recipients) else {
                 return list(marks.section.start, marks.separator, marks.section.end)

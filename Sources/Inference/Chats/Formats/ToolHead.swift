@@ -96,18 +96,20 @@ struct ToolHead {
 
     // MARK: `{"name": …, "arguments": …}`
 
+    private static let argumentKeys = ["arguments", "parameters", "args"]
+
     private static func object(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> ToolHead {
         let start = scanner
         try scanner.expect("{")
         scanner.skipSpace()
         let key = try key(&scanner)
-        guard ["name", "arguments", "parameters", "type"].contains(key) else { throw .mismatch }
+        guard (["name", "type"] + argumentKeys).contains(key) else { throw .mismatch }
         if key == "name", let name = try string(&scanner) {
             scanner.skipSpace()
             if try scanner.skip(",") {
                 scanner.skipSpace()
                 let second = try self.key(&scanner)
-                if second == "arguments" || second == "parameters",
+                if argumentKeys.contains(second),
                     try scanner.next == UInt8(ascii: "{")
                 {
                     return ToolHead(name: name, rest: .arguments(isInObject: true))
@@ -140,7 +142,7 @@ struct ToolHead {
         guard let call = try? JSONValue(parsing: bytes),
             let name = call["name"]?.string
         else { throw .mismatch }
-        let key = call["arguments"] == nil ? "parameters" : "arguments"
+        let key = argumentKeys.first { call[$0] != nil } ?? "arguments"
         // The arguments keep their own text, because parsing rounds long numbers. Some models write
         // the object as a string.
         let written = try member(key, of: bytes)

@@ -79,7 +79,7 @@ public struct GrammarPlan: Hashable, Sendable {
     private func withThoughts(before grammar: Grammar) -> Grammar {
         guard case .messages(let marks) = thoughts else { return grammar }
         let thoughts = Grammar.sequence([
-            .literal(marks.thoughts), .text(upTo: marks.end), .literal(MessageMarks.next),
+            .literal(marks.thoughts), .text(upTo: marks.end), .literal(marks.next),
         ])
         return .sequence([.repetition(of: thoughts, maximum: 1), grammar])
     }

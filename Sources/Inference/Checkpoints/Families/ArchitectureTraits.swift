@@ -55,6 +55,10 @@ public struct ArchitectureTraits: Sendable {
     public var normsValues = false
     /// Whether the router, routed experts and shared expert have their own norms.
     public var expertsHaveNorms = false
+    /// Whether routing weights are sigmoids even without a selection bias to show it.
+    public var routesWithSigmoid = false
+    /// Whether each block computes the weights with which the next one reads the residual streams.
+    public var delaysStreamWeights = false
     /// Whether layers without attention mix tokens with only a short convolution (LFM 2).
     public var hasShortConvolutions = false
     /// Whether the `ssm` metadata describes Mamba-2 layers, if there are any, not Gated DeltaNet.
@@ -83,6 +87,8 @@ public struct ArchitectureTraits: Sendable {
     public enum ImageAttention: Sendable { case causal, windowedLayers, allLayers }
 
     public var imageAttention = ImageAttention.causal
+    /// Whether the sections of multi-axis RoPE follow each other instead of taking turns.
+    public var hasConsecutiveAxes = false
 
     // MARK: encoders
 

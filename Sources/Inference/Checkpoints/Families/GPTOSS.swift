@@ -65,33 +65,10 @@ struct GPTOSS: ModelFamily {
                 entry.name = entry.name.replacingEnd(".transposed", by: ".weight")
             }
             arranged +=
-                entry.name.contains("ffn_gate_up_exps") ? try split(entry, tensors) : [entry]
+                entry.name.contains("ffn_gate_up_exps")
+                ? try tensors.splitInterleaved(entry) : [entry]
         }
         tensors.entries = arranged
-    }
-
-    /// Splits gpt-oss's fused expert tensor into the gate projection (even rows) and the up
-    /// projection (odd rows). A bias has one row per expert, with interleaved columns.
-    private func split(
-        _ both: TensorEntry, _ tensors: FolderTensors
-    ) throws(CheckpointError) -> [TensorEntry] {
-        let isBias = both.shape.count == 2
-        guard both.shape.count > 1, both.shape[1] > 0, both.shape[1] % 2 == 0 else {
-            throw tensors.wrong(both, "an even number of rows for each expert")
-        }
-        return ["ffn_gate_exps", "ffn_up_exps"].enumerated().map { index, name in
-            var half = both
-            half.name = both.name.replacing("ffn_gate_up_exps", with: name)
-            half.shape[1] /= 2
-            var arrangement = both.arrangement ?? .inOrder(columnCount: both.columnCount)
-            if isBias {
-                arrangement.columns = Places().everySecond(from: index)
-            } else {
-                arrangement.rows = arrangement.rows.everySecond(from: index)
-            }
-            half.arrangement = arrangement
-            return half
-        }
     }
 }
 

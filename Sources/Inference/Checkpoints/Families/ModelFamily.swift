@@ -58,6 +58,8 @@ protocol ModelFamily: Sendable {
     /// Translates a model family's own `config.json` fields to GGUF metadata. These values take
     /// precedence, because the common fields are read afterward and never overwrite a key.
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError)
+    /// Attaches scales that only this family stores in this way, before tensors are renamed.
+    func joinScales(_ tensors: inout FolderTensors) throws(CheckpointError)
     /// Converts tensors, which already have GGUF names, to GGUF's shapes and element orders.
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError)
 }
@@ -77,6 +79,7 @@ extension ModelFamily {
     var names: [String: String] { [:] }
     func plainName(_ name: String, layerCount: Int) -> String? { name }
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {}
+    func joinScales(_ tensors: inout FolderTensors) throws(CheckpointError) {}
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {}
 }
 
@@ -86,14 +89,17 @@ enum ModelFamilies {
         BERT.self,
         DeepSeek2.self,
         DeepSeek4.self,
+        DeepSeek41.self,
         Gemma.self,
         Gemma2.self,
         Gemma3.self,
         Gemma4.self,
+        GLM4.self,
         GLM4MoE.self,
         GLM5Next.self,
         GPTOSS.self,
         Granite.self,
+        Inkling2.self,
         LFM2.self,
         LFM3.self,
         Llama.self,

@@ -149,7 +149,6 @@ private struct NgramHashing {
         guard let base = try configuration.integer(field), base < 1 << 31 else {
             throw configuration.wrong(field, "an integer below 2^31", json[field])
         }
-        let sizes = Array((max(2, base)...).lazy.filter(Self.isPrime).prefix(headCount))
         let hiddenSize = try configuration.size("hidden_size")
         let width = try configuration.integer("ple_embed_dim") ?? hiddenSize
         let end = json["eos_token_id"]
@@ -159,8 +158,7 @@ private struct NgramHashing {
         configuration.add(try configuration.size("ple_conv_kernel_size"), for: "ple.conv_kernel")
         configuration.add(end?.integer ?? end?.array?.first?.integer, for: "ple.eos_token_id")
         configuration.add(width / headCount, for: "embedding_length_per_layer_input")
-        configuration.add(sizes, for: "ple.head_vocab_sizes")
-        configuration.add(sizes.indices.map { sizes[..<$0].reduce(0, +) }, for: "ple.head_offsets")
+        configuration.addNgramHeads(count: headCount, rowCountMinimum: base)
         configuration.add(try multipliers(configuration), for: "ple.layer_multipliers")
     }
 
@@ -176,10 +174,6 @@ private struct NgramHashing {
             z = (z ^ z >> 27) &* 0x94D0_49BB_1331_11EB
             return 2 * Int((z ^ z >> 31) % bound) + 1
         }
-    }
-
-    private static func isPrime(_ number: Int) -> Bool {
-        !(2...).lazy.prefix { $0 * $0 <= number }.contains { number % $0 == 0 }
     }
 
     /// Names the table, its shards and the stored hash constants. Other names stay as they are.

@@ -2,7 +2,7 @@ import Tensors
 
 /// Vectors of the last few positions, which an attention layer keeps in its recurrent state instead
 /// of the KV cache, because no later token needs them: a window, or the inputs of unfinished
-/// groups.
+/// groups or of convolutions.
 struct RecentRows: Sendable {
     let count: Int
     let width: Int
@@ -16,6 +16,8 @@ struct LayerRecents: Sendable {
     private(set) var window: RecentRows?
     private(set) var entries: RecentRows?
     private(set) var indexerKeys: RecentRows?
+    /// The inputs of the convolutions in `ModelShape.convolvedWidths`.
+    private(set) var convolved: [RecentRows] = []
     /// The size of the layer's recurrent state, and of a token's logged inputs.
     private(set) var stateSize = 0
     private(set) var notedSize = 0
@@ -30,9 +32,13 @@ struct LayerRecents: Sendable {
         if let pooling = shape.indexer(ofLayer: layer)?.pooling {
             indexerKeys = add(count: pooling.span - 1, width: 2 * pooling.valueCount)
         }
+        for width in shape.convolvedWidths {
+            let rows = add(count: (shape.attention.relative?.tapCount ?? 1) - 1, width: width)
+            convolved.append(rows)
+        }
     }
 
-    var all: [RecentRows] { [window, entries, indexerKeys].compactMap { $0 } }
+    var all: [RecentRows] { [window, entries, indexerKeys].compactMap { $0 } + convolved }
 
     private mutating func add(count: Int, width: Int) -> RecentRows {
         defer { (stateSize, notedSize) = (stateSize + count * width, notedSize + width) }

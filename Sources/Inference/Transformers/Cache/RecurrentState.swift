@@ -29,7 +29,9 @@ final class RecurrentState {
                 count += size
                 noteWidth += shape.notedSize(ofLayer: layer)
             }
-            guard let own = shape.ngrams, layers.range.contains(own.layer) else { return }
+            guard let own = shape.ngrams, !own.isEngram, layers.range.contains(own.layer) else {
+                return
+            }
             let width = shape.residualSize
             ngrams = (count, RowLayout(offset: noteRowCount * noteWidth, stride: width))
             count += (own.convolutionRowCount - 1) * width
@@ -301,7 +303,7 @@ extension ModelShape {
     func recurrentSize(ofLayer layer: Int) -> Int {
         let earlierCount = (recurrence?.rowCount ?? 1) - 1
         return switch mixer(ofLayer: layer) {
-        case .attention, .latentAttention, .compressedAttention:
+        case .attention, .latentAttention, .compressedAttention, .relativeAttention:
             LayerRecents(self, layer: layer).stateSize
         case .convolution: earlierCount * hiddenSize
         case .mamba(let space): earlierCount * space.mixedSize + space.innerSize * space.stateSize
@@ -314,7 +316,7 @@ extension ModelShape {
     /// rebuilt after draft tokens are rejected.
     func notedSize(ofLayer layer: Int) -> Int {
         switch mixer(ofLayer: layer) {
-        case .attention, .latentAttention, .compressedAttention:
+        case .attention, .latentAttention, .compressedAttention, .relativeAttention:
             LayerRecents(self, layer: layer).notedSize
         case .convolution: hiddenSize
         case .mamba(let space): space.mixedSize + 2 * space.headCount

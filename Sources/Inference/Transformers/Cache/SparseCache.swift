@@ -25,7 +25,8 @@ enum SparseCache: Int, CaseIterable {
             switch self {
             case .keys: heads.keySize
             case .values: shape.cachesValuesApart ? heads.valueSize : 0
-            case .indexerKeys: shape.termCount * (indexer?.headSize ?? 0)
+            case .indexerKeys:
+                shape.termCount * (indexer?.headSize ?? shape.sharedEntries?.headSize ?? 0)
             case .angles:
                 indexer?.keys == .mean && indexer?.groupSize != 1
                     ? shape.termCount * shape.rotatedSize : 0
@@ -34,7 +35,8 @@ enum SparseCache: Int, CaseIterable {
         let groupSize =
             switch self {
             case .keys: shape.attention.compressed?.groupSizes[layer] ?? 1
-            case .indexerKeys: indexer?.pooling?.groupSize ?? 1
+            case .indexerKeys:
+                indexer?.pooling?.groupSize ?? shape.attention.compressed?.groupSizes[layer] ?? 1
             case .values, .angles: 1
             }
         return size > 0 && groupSize > 0

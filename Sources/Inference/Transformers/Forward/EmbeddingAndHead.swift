@@ -12,7 +12,7 @@ public final class EmbeddingAndHead: Sendable {
     let finalNorm: NormWeights
     /// The output head's bias, if any, with vocabularySize elements.
     private let headBias: FloatVector?
-    /// A weightless norm applied before the first layer, in models that have one.
+    /// The norm applied before the first layer, in models that have one.
     private let embeddingNorm: NormWeights?
     private let layerInputs: LayerInputTable?
     private let ngrams: NgramTable?
@@ -49,7 +49,7 @@ public final class EmbeddingAndHead: Sendable {
         headBias = view.optionalVector(.headBias)
         embeddingNorm =
             shape.norms.normsEmbedding
-            ? NormConstants.weights(1, count: shape.hiddenSize) : nil
+            ? NormConstants.weights(1, count: shape.hiddenSize) : view.norm(.embeddingNorm)
         layerInputs = shape.layerInputSize > 0 ? LayerInputTable(view) : nil
         ngrams = NgramTable(view, shape: shape)
         expertTables = ExpertTables(view, shape: shape)
@@ -100,7 +100,13 @@ public final class EmbeddingAndHead: Sendable {
                 epsilon: shape.norms.epsilon)
             images?.writeEmbeddings(at: positions, into: &hidden)
         }
-        for stream in 1..<shape.streamCount {
+        if shape.hyperConnections?.balancing?.isDelayed == true {
+            // The first block reads the first stream.
+            for row in 0..<ids.count {
+                hidden[shape.carriedWeightRows.advanced(by: row).offset] = 1
+            }
+        }
+        for stream in 1..<(shape.hyperConnections?.streamCount ?? 1) {
             hidden.copyRows(
                 RowLayout(stride: stride),
                 to: RowLayout(offset: stream * shape.hiddenSize, stride: stride),
@@ -176,11 +182,16 @@ public final class EmbeddingAndHead: Sendable {
 struct HeadInput: Sendable {
     private let norm: NormWeights
     private let connection: ConnectionWeights?
+    /// With attention over the depth, the head's query and the streams that it reads.
+    private let depth: (query: FloatVector, streams: Range<Int>)?
     private let epsilon: Float
 
     init(_ view: PieceView, norm: NormWeights, shape: ModelShape) {
         (self.norm, epsilon) = (norm, shape.norms.epsilon)
         connection = ConnectionWeights(view, .head, shape: shape)
+        depth = shape.depthAttention.map {
+            (view.vector(.depthQuery), 0..<2 + $0.depth(ofLayer: shape.layerCount - 1) / $0.span)
+        }
     }
 
     func read(
@@ -189,6 +200,13 @@ struct HeadInput: Sendable {
     ) {
         if let connection {
             return streams.read(rows, connection, rowCount, into: &normed, kernels, pool)
+        }
+        if let depth {
+            streams.depth.read(
+                depth.streams, of: rows, query: depth.query, rowCount, into: &normed, kernels, pool)
+            return kernels.norm(
+                heads: &normed, layout: RowLayout(stride: norm.weight.count), rowCount: rowCount,
+                headCount: 1, weight: norm.weight, bias: nil, epsilon: epsilon, pool: pool)
         }
         kernels.norm(
             rows, norm, epsilon: epsilon, rowCount: rowCount, width: norm.weight.count,

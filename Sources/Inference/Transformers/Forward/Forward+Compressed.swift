@@ -25,14 +25,18 @@ extension Forward {
         kernels.multiply(
             weights.query, by: scratch.inner, inputLayout: narrow, rowCount: rowCount,
             into: &scratch.wide, scratch: &scratch.product, pool: pool)
-        if let ones = constants.ones(attention.headSize) {
+        if own.shared == nil, let ones = constants.ones(attention.headSize) {
             kernels.norm(
                 heads: &scratch.wide, layout: RowLayout(stride: attention.querySize),
                 rowCount: rowCount, headCount: attention.headCount, weight: ones.weight, bias: nil,
                 epsilon: shape.norms.epsilon, pool: pool)
         }
         project(indexer, compressed: narrow, rowCount, &scratch, pool)
+        if let shared = weights.shared {
+            project(shared, compressed: narrow, rowCount, &scratch, pool)
+        }
         for part in batch.parts where part.rowCount > 0 {
+            shareEntries(weights.shared, layer, part, &scratch, pool)
             if let indexer { index(indexer, layer, part, &scratch, pool) }
             remember(weights, layer, part, keys: keys.advanced(by: part.firstRow), &scratch, pool)
             attend(weights, indexer, layer, part, &scratch, pool)
@@ -80,7 +84,7 @@ extension Forward {
         _ scratch: inout SparseScratch
     ) {
         let (cache, sizes) = (part.cache, weights.sizes)
-        let (plain, pairs) = (RowLayout(stride: 0), RowLayout(offset: sizes.size, stride: 0))
+        let plain = RowLayout(stride: 0)
         let first = sizes.groupSize - 1 - cache.positionCount % sizes.groupSize
         for row in stride(from: first, to: part.rowCount, by: sizes.groupSize) {
             let start = cache.positionCount + row + 1 - sizes.groupSize
@@ -99,15 +103,30 @@ extension Forward {
                     &scratch.key, layout: plain, rowCount: 1, headCount: 1, headSize: sizes.size,
                     firstPosition: start, table: table, isTrailing: true)
             }
-            if shape.usesTwoTerms {
-                kernels.writePairs(
-                    &scratch.key, layout: plain, pairs: pairs, rowCount: 1, headCount: 1,
-                    headSize: sizes.size, isCached: true)
-            }
-            cache.keyValues.write(
-                layer: cachePart.index(layer, in: cache.layers), rows: scratch.key,
-                shape.usesTwoTerms ? pairs : plain, firstRow: row, rowCount: 1, kernels: kernels)
+            cacheGroup(&scratch.key, size: sizes.size, as: cachePart, layer, cache, row: row)
         }
+    }
+
+    /// Caches the vector at the start of `x` at the last position of its group, a step's `row`.
+    func cacheGroup(
+        _ x: inout FloatBuffer, size: Int, as part: SparseCache, _ layer: Int,
+        _ cache: RequestKVCache, row: Int
+    ) {
+        let (plain, pairs) = (RowLayout(stride: 0), RowLayout(offset: size, stride: 0))
+        if shape.usesTwoTerms {
+            kernels.writePairs(
+                &x, layout: plain, pairs: pairs, rowCount: 1, headCount: 1, headSize: size,
+                isCached: true)
+        }
+        cache.keyValues.write(
+            layer: part.index(layer, in: cache.layers), rows: x, shape.usesTwoTerms ? pairs : plain,
+            firstRow: row, rowCount: 1, kernels: kernels)
+    }
+
+    /// Returns a part of the cache that a layer reads, which another layer may have written.
+    func cached(_ part: SparseCache, _ layer: Int, _ cache: RequestKVCache) -> CacheLayer {
+        let source = shape.cacheLayer(ofLayer: cache.layers.lower + layer, in: cache.layers)
+        return cache.keyValues.layer(part.index(source - cache.layers.lower, in: cache.layers))
     }
 
     /// Applies RoPE, or undoes it, at the end of each head of some of a request's tokens.
@@ -154,6 +173,7 @@ extension Forward {
                 selected = row..<min(part.rowCount, row + PositionSelection.rowCountMaximum)
                 select(indexer, layer, part, selected, &scratch, pool)
             }
+            if takeSharedSelection(row: row, layer, part, &scratch) { selected = row..<row + 1 }
             let seenCount = gather(
                 row, slot: selected.isEmpty ? nil : row - selected.lowerBound, window: window,
                 layer, part, &scratch.sparse, pool)
@@ -188,11 +208,13 @@ extension Forward {
         let seenCount = shape.compressedCount(positionCount: end, layer: cache.layers.lower + layer)
         let windowCount = min(own.window, end)
         if seenCount > windowCount {
-            let entries = cache.keyValues.layer(SparseCache.keys.index(layer, in: cache.layers))
+            let entries = cached(.keys, layer, cache)
+            // A shared selection lists only the last position of each group.
+            let isListed = own.shared != nil && slot != nil
             scratch.selection.gather(
                 row: slot, count: seenCount - windowCount,
-                period: own.groupSizes[cache.layers.lower + layer], keys: entries, values: entries,
-                pool: pool)
+                period: isListed ? 1 : own.groupSizes[cache.layers.lower + layer], keys: entries,
+                values: entries, pool: pool)
         }
         let rows = window.advanced(by: row + own.window - windowCount)
         scratch.selection.gather(

@@ -34,6 +34,7 @@ extension LayerWeights {
         var before = mixer.matrices
         if let own = attentionConnection { before += own.matrices }
         if let own = feedForwardConnection { behind += own.matrices }
+        if let depth { before += depth.matrices }
         if let indexer { before += indexer.input + [indexer.query] }
         if let ngrams { before += [ngrams.key, ngrams.value] }
         if let experts {
@@ -58,7 +59,9 @@ extension MixerWeights {
         case .latentAttention(let own): own.input + [own.query] + own.keyUp + own.valueUp
         case .deltaNet(let own): own.input + own.rates + (own.lowRank.map { [$0, $1] } ?? [])
         case .mamba(let own): [own.input]
-        case .compressedAttention(let own): own.input + [own.query] + own.outputDown
+        case .compressedAttention(let own):
+            own.input + [own.query] + own.outputDown + (own.shared?.matrices ?? [])
+        case .relativeAttention(let own): own.inputs.flatMap { $0 }
         case .convolution(let own): [own.input]
         }
     }

@@ -108,7 +108,8 @@ extension Forward {
         // Helpers that also apply the activation send back a seventh of the bytes.
         let isShared =
             isGated && weights.down.format.isQuantized && weights.inputBiases.isEmpty
-            && shape.feedForward.limit == nil && shape.folding == nil
+            && shape.feedForward.limit == nil && shape.feedForward.softCaps == nil
+            && shape.folding == nil
             && kernels.shareGated(
                 weights.input, shape.feedForward.activation, by: scratch.normed, rowCount: rowCount,
                 into: &scratch.inner, spare: &scratch.wide, scratch: &scratch.product, pool: pool)
@@ -131,6 +132,11 @@ extension Forward {
                 shape.feedForward.activation, scratch.wide, count: rowCount * width,
                 into: &scratch.inner,
                 pool: pool)
+        }
+        if let caps = shape.feedForward.softCaps {
+            return kernels.gate(
+                softCaps: (caps.gate, caps.up), gateAndUp: &scratch.wide, width: width,
+                rowCount: rowCount, into: &scratch.inner, pool: pool)
         }
         if let limit = shape.feedForward.limit {
             kernels.limit(gateAndUp: &scratch.wide, width: width, rowCount: rowCount, to: limit)

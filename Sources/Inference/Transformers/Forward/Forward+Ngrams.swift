@@ -6,11 +6,12 @@ import Tensors
 struct NgramTable: Sendable {
     private let ngrams: ModelShape.Ngrams
     private let table: PanelMatrix
+    private let tokenMap: FloatVector?
 
     init?(_ view: PieceView, shape: ModelShape) {
         guard let ngrams = shape.ngrams else { return nil }
         self.ngrams = ngrams
-        table = view.matrix(.ngramTable)
+        (table, tokenMap) = (view.matrix(.ngramTable), view.optionalVector(.tokenMap))
     }
 
     /// Writes the n-gram embedding of each token in `ids`, which follow the tokens `earlier`.
@@ -18,36 +19,47 @@ struct NgramTable: Sendable {
         _ ids: ArraySlice<Int>, after earlier: ArraySlice<Int>, into rows: inout FloatBuffer,
         _ layout: RowLayout, kernels: Kernels
     ) {
-        let length = ngrams.multipliers.count
-        let headCount = ngrams.rowCounts.count / (length - 1)
+        let (length, layerCount) = (ngrams.length, ngrams.layers.count)
+        let headCount = ngrams.rowCounts.count / layerCount / (length - 1)
         let all = Array(earlier.suffix(length - 1) + ids)
         for (row, end) in (all.count - ids.count..<all.count).enumerated() {
-            var hash = UInt64(truncatingIfNeeded: all[end]) &* ngrams.multipliers[0]
-            var (isCut, firstRow) = (false, 0)
-            for distance in 1..<length {
-                isCut = isCut || distance > end || all[end - distance] == ngrams.boundaryID
-                let id = isCut ? ngrams.boundaryID : all[end - distance]
-                hash ^= UInt64(truncatingIfNeeded: id) &* ngrams.multipliers[distance]
-                for head in (distance - 1) * headCount..<distance * headCount {
-                    kernels.copyRow(
-                        firstRow + Int(hash % UInt64(ngrams.rowCounts[head])), of: table,
-                        into: &rows, at: layout.advanced(by: row).offset + head * ngrams.headSize)
-                    firstRow += ngrams.rowCounts[head]
+            var (head, firstRow) = (0, 0)
+            for first in stride(from: 0, to: layerCount * length, by: length) {
+                var (hash, isCut) = (hashed(all[end]) &* ngrams.multipliers[first], false)
+                for distance in 1..<length {
+                    isCut =
+                        isCut || distance > end
+                        || tokenMap == nil && all[end - distance] == ngrams.boundaryID
+                    let id = isCut ? ngrams.boundaryID : all[end - distance]
+                    hash ^= hashed(id) &* ngrams.multipliers[first + distance]
+                    for _ in 0..<headCount {
+                        kernels.copyRow(
+                            firstRow + Int(hash % UInt64(ngrams.rowCounts[head])), of: table,
+                            into: &rows,
+                            at: layout.advanced(by: row).offset + head * ngrams.headSize)
+                        (head, firstRow) = (head + 1, firstRow + ngrams.rowCounts[head])
+                    }
                 }
             }
         }
+    }
+
+    /// The number that stands for a token in a hash.
+    private func hashed(_ id: Int) -> UInt64 {
+        guard let tokenMap else { return UInt64(truncatingIfNeeded: id) }
+        return UInt64(exactly: tokenMap[id]) ?? 0
     }
 }
 
 extension Forward {
     /// Adds each token's n-gram embedding to its residual streams. A stream admits the embedding as
-    /// far as it resembles a key, and a causal convolution adds what recent tokens admitted.
+    /// far as it resembles a key, and any causal convolution adds what recent tokens admitted.
     func addNgrams(
         _ weights: NgramWeights, to hidden: inout FloatBuffer, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         let (rowCount, width) = (batch.rowCount, shape.residualSize)
-        let (all, embeddings) = (RowLayout(stride: width), shape.ngramRows)
+        let (all, embeddings) = (RowLayout(stride: width), weights.rows)
         // gates = the keys, normed = the queries, branch = the value.
         kernels.multiply(
             weights.key, by: scratch.rows, inputLayout: embeddings, rowCount: rowCount,
@@ -62,6 +74,10 @@ extension Forward {
         // The embeddings reveal the tokens, and no later layer needs them.
         scratch.rows.clearRows(embeddings, rowCount: rowCount, width: weights.key.inputCount)
         admit(rowCount, &scratch, pool)
+        guard let convolution = weights.convolution else {
+            return kernels.add(
+                scratch.streams.gates, count: rowCount * width, into: &hidden, pool: pool)
+        }
         scratch.streams.normed.copy(scratch.streams.gates, count: rowCount * width)
         scratch.streams.norm(weights.convolutionNorms, rowCount, kernels, pool)
         for part in batch.parts where part.rowCount > 0 {
@@ -75,7 +91,7 @@ extension Forward {
                 }
                 kernels.convolve(
                     &scratch.streams.normed, layout: rows, rowCount: part.rowCount, width: width,
-                    weights: weights.convolution, before: states.current, after: &states.previous,
+                    weights: convolution, before: states.current, after: &states.previous,
                     offset: place.offset, pool: pool)
             }
         }
@@ -116,13 +132,15 @@ extension Forward {
         _ weights: NgramWeights, _ states: RecurrentState, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        guard let place = states.layout.ngrams else { return }
+        guard let place = states.layout.ngrams, let convolution = weights.convolution else {
+            return
+        }
         let all = RowLayout(stride: shape.residualSize)
         scratch.streams.normed.copyRows(
             of: states.notes, place.notes, to: all, rowCount: rowCount, width: all.stride)
         kernels.convolve(
             &scratch.streams.normed, layout: all, rowCount: rowCount, width: all.stride,
-            weights: weights.convolution, before: states.previous, after: &states.current,
+            weights: convolution, before: states.previous, after: &states.current,
             offset: place.offset, pool: pool)
     }
 }

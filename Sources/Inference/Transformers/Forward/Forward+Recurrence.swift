@@ -232,7 +232,7 @@ extension Forward {
             cache.withStates { states in
                 if let own = weights.ngrams { replay(own, states, rowCount, &scratch, pool) }
                 switch weights.mixer {
-                case .attention, .latentAttention, .compressedAttention:
+                case .attention, .latentAttention, .compressedAttention, .relativeAttention:
                     states.replay(
                         recents[modelLayer], layer: layer, rowCount: rowCount,
                         using: &scratch.sparse.joined)

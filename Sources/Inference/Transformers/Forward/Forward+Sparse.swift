@@ -11,20 +11,32 @@ struct SparseScratch: ~Copyable {
     /// A layer's recent rows followed by a step's, and then their double-width copies.
     var joined: FloatBuffer
     var selection: PositionSelection
+    var ranking: EntryRanking
 
     init(shape: ModelShape, rowCountMaximum: Int) {
-        let indexer = shape.attention.indexer
+        let (indexer, shared) = (shape.attention.indexer, shape.sharedEntries)
         let copies = shape.termCount == 1 ? 1 : 3
-        projections = FloatBuffer(count: copies * rowCountMaximum * (indexer?.rowWidth ?? 0))
+        projections = FloatBuffer(count: copies * rowCountMaximum * shape.indexerRowWidth)
         let entrySize = shape.attention.compressed == nil ? 0 : shape.attention.headSize
-        key = FloatBuffer(count: 5 * max(entrySize, indexer?.headSize ?? 0))
+        key = FloatBuffer(count: 5 * max(entrySize, indexer?.headSize ?? shared?.headSize ?? 0))
         let recents = (0..<shape.layerCount).flatMap { LayerRecents(shape, layer: $0).all }
         let sizes = recents.map { copies * ($0.count + rowCountMaximum) * $0.width }
         joined = FloatBuffer(count: sizes.max() ?? 0)
         selection = PositionSelection(
             heads: shape.gathersPositions ? shape.cachedHeads(ofLayer: 0) : .none,
-            budget: indexer?.budget ?? 1, groupSize: indexer?.groupSize ?? 1,
+            budget: indexer?.budget ?? shared?.selectedCount ?? 1,
+            groupSize: indexer?.groupSize ?? 1,
             isByHead: indexer?.keys == .separate)
+        ranking = EntryRanking(
+            selectedCountMaximum: max(shared?.selectedCount ?? 0, shared?.candidates?.count ?? 0))
+    }
+}
+
+extension ModelShape {
+    /// The number of a token's values in `SparseScratch.projections`.
+    var indexerRowWidth: Int {
+        guard let own = sharedEntries else { return attention.indexer?.rowWidth ?? 0 }
+        return own.querySize + own.headCount + max(2 * attention.headSize, own.headSize)
     }
 }
 

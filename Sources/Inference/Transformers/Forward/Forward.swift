@@ -134,6 +134,13 @@ public struct Forward: Sendable {
                 if isNarrow, (block..<end).contains(lastMixing) {
                     rowCount = keepOutputRows(of: batch, &hidden, &scratch)
                 }
+            } else if let depth = layers[block / 2].depth {
+                let all = Batch(segments: batch, rowCount: rowCount, isNarrow: false)
+                addLayer(layers[block / 2], depth, block / 2, to: &hidden, all, &scratch, pool)
+                if isNarrow, block == lastMixing {
+                    rowCount = keepOutputRows(of: batch, &hidden, &scratch)
+                }
+                block += 1
             } else if block % 2 == 0 {
                 addMixed(
                     layers[block / 2], block / 2, isNarrow: isNarrow && block == lastMixing,
@@ -171,6 +178,7 @@ public struct Forward: Sendable {
             let all = Batch(segments: batch, rowCount: rowCount, isNarrow: false)
             addNgrams(ngrams, to: &hidden, all, &scratch, pool)
         }
+        scratch.streams.takeWeights(from: scratch.rows, rowCount)
         if let connection = weights.attentionConnection {
             scratch.streams.read(hidden, connection, rowCount, into: &scratch.normed, kernels, pool)
         } else if let attentionNorm = weights.attentionNorm, !shape.normsSums {
@@ -203,6 +211,11 @@ public struct Forward: Sendable {
         }
         feedForward(weights, hidden, rowCount, &scratch, pool)
         add(&scratch, weights.postFeedForwardNorm, rowCount, to: &hidden, pool)
+        if shape.hyperConnections?.balancing?.isDelayed == true {
+            let isLast = (batch.first?.cache.layers.lower ?? 0) + layer == shape.layerCount - 1
+            if isLast { scratch.streams.collapse(&hidden, rowCount, kernels, pool) }
+            scratch.streams.passWeights(to: &scratch.rows, rowCount)
+        }
         if normsSums, let last = weights.feedForwardNorm {
             norm(hidden, last, rowCount, into: &scratch.normed, pool)
             hidden.copy(scratch.normed, count: count)
@@ -216,7 +229,7 @@ public struct Forward: Sendable {
     /// Runs a layer's attention or its recurrent alternative, and writes the result to
     /// `scratch.inner`. If `isNarrow`, the result holds only the tokens that need an output, packed
     /// together.
-    private func mix(
+    func mix(
         _ weights: LayerWeights, _ layer: Int, _ batch: [Segment], _ rowCount: Int,
         isNarrow: Bool, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
@@ -228,6 +241,7 @@ public struct Forward: Sendable {
         case .deltaNet(let own): readStates(own, layer, batch, &scratch, pool)
         case .compressedAttention(let own):
             attendCompressed(own, weights.indexer, layer, batch, &scratch, pool)
+        case .relativeAttention(let own): attendRelatively(own, layer, batch, &scratch, pool)
         case .mamba(let own): scanStates(own, layer, batch, &scratch, pool)
         case .convolution(let own): convolve(own, layer, batch, &scratch, pool)
         }

@@ -39,6 +39,7 @@ public struct ForwardScratch: ~Copyable {
     var routing: ExpertRouting
     var streams: ResidualStreams
     var sparse: SparseScratch
+    var biases: TokenBiases
     /// The maximum number of token-expert pairs that are computed together.
     let expertRowCount: Int
 
@@ -70,8 +71,11 @@ public struct ForwardScratch: ~Copyable {
         routing = ExpertRouting(experts, rowCountMaximum: hasExperts ? rowCountMaximum : 0)
         streams = ResidualStreams(shape: shape, rowCountMaximum: rowCountMaximum)
         sparse = SparseScratch(shape: shape, rowCountMaximum: rowCountMaximum)
-        let widest = max(
-            widths.wide, widths.heads, widths.inner, shape.attention.indexer?.rowWidth ?? 0)
+        let relative = shape.attention.relative
+        biases = TokenBiases(
+            headCount: shape.attention.headCount,
+            reachMaximum: relative.map { max($0.reach, shape.attention.window ?? 0) } ?? 0)
+        let widest = max(widths.wide, widths.heads, widths.inner, shape.indexerRowWidth)
         product = ProductScratch(
             rowCount: rowCount, inputCount: max(shape.hiddenSize, widths.inputs),
             twoTermOutputCount: shape.termCount == 1
@@ -87,6 +91,7 @@ public struct ForwardScratch: ~Copyable {
                 max($0, shape.compressedCount(positionCount: cache.capacity, layer: $1))
             }
             sparse.selection.reserve(positionCount: cache.capacity, gatheredCount: count)
+            if shape.sharedEntries != nil { sparse.ranking.reserve(entryCount: cache.capacity) }
         }
         var count = 0
         if !isSparse || shape.attention.indexer?.keys == .separate {
@@ -145,8 +150,12 @@ private struct Widths {
                 (wide, heads) = (max(wide, copies * size), max(heads, copies * size))
                 inner = max(inner, narrow, own.outputSize)
                 inputs = max(
-                    inputs, own.queryRank, own.outputSize,
+                    inputs, own.queryRank, own.outputSize, shape.attention.headSize,
                     ProductScratch.inputCount(ofRows: count, inputCount: size / count))
+            case .relativeAttention:
+                wide = max(wide, copies * Forward.RelativeRow(shape, layer: layer).width)
+                inner = max(inner, copies * shape.attention.querySize)
+                inputs = max(inputs, shape.attention.querySize)
             case .convolution:
                 wide = max(wide, 3 * shape.hiddenSize)
                 inner = max(inner, shape.hiddenSize)

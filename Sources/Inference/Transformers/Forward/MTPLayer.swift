@@ -29,7 +29,7 @@ public final class MTPLayer: Sendable {
         self.ends = ends
         layer = LayerWeights(view, layer: 0, shape: shape)
         embeddingNorm = view.vector(.mtpEmbeddingNorm)
-        let norms = view.streamNorm(.mtpRowNorm, shape: shape)
+        let norms = view.vectors(.mtpRowNorm)
         rowNorms = (0..<shape.streamCount).map { norms[$0 % norms.count] }
         input = view.matrix(.mtpInput)
         let last = view.optionalVector(.mtpFinalNorm) ?? view.vector(.finalNorm)

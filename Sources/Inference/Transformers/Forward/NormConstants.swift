@@ -26,6 +26,7 @@ struct NormConstants: Sendable {
         }
         let sizes =
             shape.attention.normsValues || shape.attention.compressed != nil
+                || shape.attention.relative != nil
             ? [shape.attention.headSize, shape.attention.windowedHeads?.size ?? 1] : []
         var ones: [Int: NormWeights] = [:]
         for size in sizes { ones[size] = Self.weights(1, count: size) }

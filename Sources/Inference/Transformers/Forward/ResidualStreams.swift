@@ -10,6 +10,12 @@ struct ResidualStreams: ~Copyable {
     /// balanced form, the weights that read the streams come first, and the mixing matrix last.
     var narrow: FloatBuffer
     var product: ProductScratch
+    /// The buffers of the other kind of model that has several streams.
+    var depth: DepthStreams
+    /// The weights with which the next block reads each token's streams, if blocks compute them
+    /// for the one after, and their place in the activations.
+    private var delayed: FloatBuffer
+    private let carried: RowLayout
     private let count: Int
     private let width: Int
     private let rank: Int
@@ -33,6 +39,9 @@ struct ResidualStreams: ~Copyable {
             ? RowLayout(offset: rank, stride: rank + count)
             : RowLayout(offset: count, stride: (2 + count) * count)
         narrow = FloatBuffer(count: rowCount * weights.stride)
+        depth = DepthStreams(shape: shape, rowCountMaximum: rowCountMaximum)
+        delayed = FloatBuffer(count: rowCount * (shape.hyperConnections?.carriedSize ?? 0))
+        carried = shape.carriedWeightRows
         let widest = max(shape.residualSize, weights.stride, shape.ngrams?.size ?? 0)
         product = ProductScratch(
             rowCount: rowCount, inputCount: widest,
@@ -72,6 +81,10 @@ struct ResidualStreams: ~Copyable {
                 &narrow, biases: biases, scales: scales, streamCount: count,
                 roundCount: biases.count == count ? 0 : balancing?.roundCount ?? 0,
                 epsilon: balancing?.epsilon ?? 0, rowCount: rowCount)
+            for index in 0..<min(delayed.count, rowCount * count) {
+                let place = index / count * biases.count + index % count
+                (narrow[place], delayed[index]) = (delayed[index], narrow[place])
+            }
             kernels.weigh(
                 streams: hidden, by: narrow, RowLayout(stride: biases.count), streamCount: count,
                 sumCount: 1, width: width, rowCount: rowCount, into: &input, pool: pool)
@@ -130,6 +143,31 @@ struct ResidualStreams: ~Copyable {
         kernels.add(
             result, times: narrow, weights, toStreams: &hidden, streamCount: count, width: width,
             rowCount: rowCount, pool: pool)
+    }
+
+    /// Takes the weights with which a layer's first block reads the streams from the activations,
+    /// in a model whose blocks compute them for the one after.
+    mutating func takeWeights(from rows: borrowing FloatBuffer, _ rowCount: Int) {
+        guard delayed.count > 0 else { return }
+        delayed.copyRows(
+            of: rows, carried, to: RowLayout(stride: count), rowCount: rowCount, width: count)
+    }
+
+    func passWeights(to rows: inout FloatBuffer, _ rowCount: Int) {
+        rows.copyRows(
+            of: delayed, RowLayout(stride: count), to: carried, rowCount: rowCount, width: count)
+    }
+
+    /// Replaces every stream with the sum that the next block would read, for the output head.
+    mutating func collapse(
+        _ hidden: inout FloatBuffer, _ rowCount: Int, _ kernels: Kernels, _ pool: some ParallelFor
+    ) {
+        kernels.weigh(
+            streams: hidden, by: delayed, RowLayout(stride: count), streamCount: count, sumCount: 1,
+            width: width, rowCount: rowCount, into: &normed, pool: pool)
+        for index in 0..<rowCount * count {
+            hidden.copyRow(index / count, of: normed, to: index, width: width)
+        }
     }
 
     /// Moves the weights of some tokens, when the tokens before them are dropped.

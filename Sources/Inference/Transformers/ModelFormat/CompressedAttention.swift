@@ -17,6 +17,8 @@ extension ModelShape.Attention {
         /// Each layer's group size, or 0 if it has only the window. Layers with the indexer's group
         /// size attend to the entries that it selects, and the others to all.
         public var groupSizes: [Int]
+        /// How layers share entries and selections, which replaces the indexer (DeepSeek V4.1).
+        public var shared: ModelShape.SharedEntries?
 
         public init(
             queryRank: Int, window: Int, outputGroupCount: Int, outputRank: Int, groupSizes: [Int]
@@ -30,9 +32,12 @@ extension ModelShape.Attention {
 }
 
 extension ModelShape {
-    /// How a layer with compressed attention pools its entries, or nil if it has none.
+    /// How a layer with compressed attention pools its entries, or nil if it pools none.
     func entryPooling(ofLayer layer: Int) -> GroupPooling? {
         guard let size = attention.compressed?.groupSizes[layer], size > 0 else { return nil }
+        guard sharedEntries == nil || entrySource(ofLayer: layer) == layer && size > 1 else {
+            return nil
+        }
         return GroupPooling(
             groupSize: size, size: attention.headSize, overlaps: indexer(ofLayer: layer) != nil)
     }
@@ -43,7 +48,8 @@ extension ModelShape {
         guard let own = attention.compressed else { return 0 }
         let seenCount = min(positionCount, indexer(ofLayer: layer)?.budget ?? .max)
         let size = own.groupSizes[layer]
-        return min(own.window, positionCount) + (size > 0 ? seenCount / size : 0)
+        let entryCount = min(size > 0 ? seenCount / size : 0, own.shared?.selectedCount ?? .max)
+        return min(own.window, positionCount) + entryCount
     }
 
     func validateCompressedAttention() throws(ModelError) {
@@ -55,7 +61,9 @@ extension ModelShape {
         try require(own.outputRank, in: 1...Limits.layerWidth / own.outputGroupCount, "output rank")
         try require(
             own.groupSizes.count == layerCount
-                && own.groupSizes.allSatisfy { $0 == 0 || sizes.contains($0) },
+                && own.groupSizes.allSatisfy {
+                    $0 == 0 || sizes.contains($0) || $0 == 1 && own.shared != nil
+                },
             "compression ratios")
         var plain = Attention(
             headCount: attention.headCount, keyValueHeadCount: 1, headSize: attention.headSize)
@@ -65,6 +73,7 @@ extension ModelShape {
                 && recurrence == nil && !norms.isLayerNorm && pooling == nil
                 && images == ImageParts() && rotation.style == .neighbouringPairs
                 && rotation.longDivisors.isEmpty, "compressed attention options")
+        try validateSharedEntries()
     }
 }
 
@@ -81,12 +90,15 @@ extension ShapeReader {
             outputGroupCount: try metadata.size("attention.output_group_count"),
             outputRank: try metadata.size("attention.output_lora_rank"),
             groupSizes: Array(ratios.prefix(max(0, shape.layerCount))))
+        let shared = try readSharedEntries()
+        shape.attention.compressed?.shared = shared
     }
 
     /// Reads the indexer of compressed attention, whose `top_k` counts entries.
     func readIndexer(of own: ModelShape.Attention.Compressed) throws(CheckpointError)
         -> ModelShape.Attention.Indexer?
     {
+        guard own.shared == nil else { return nil }
         let key = "attention.indexer."
         let first = own.groupSizes.indices.first { has("blk.\($0).indexer.attn_q_b.weight") }
         guard let size = first.map({ own.groupSizes[$0] }), (1...1 << 20).contains(size) else {
@@ -108,7 +120,7 @@ extension PieceLayout {
         addVector(.queryNorm, own.queryRank)
         addVector(.keyNorm, shape.attention.headSize)
         addVector(.sinks, shape.attention.headCount)
-        guard let pooling = shape.entryPooling(ofLayer: layer) else { return }
+        guard own.shared == nil, let pooling = shape.entryPooling(ofLayer: layer) else { return }
         addVector(.entryBias, pooling.groupSize * pooling.valueCount)
         addVector(.entryNorm, pooling.size)
     }
@@ -119,7 +131,7 @@ extension PieceLayout {
         let (attention, hidden) = (shape.attention, shape.hiddenSize)
         addPanels(.queryDown, rows: own.queryRank, columns: hidden)
         addPanels(.key, rows: attention.headSize, columns: hidden)
-        if let pooling = shape.entryPooling(ofLayer: layer) {
+        if own.shared == nil, let pooling = shape.entryPooling(ofLayer: layer) {
             addPanels(.value, rows: pooling.valueCount, columns: hidden)
             addPanels(.attentionGate, rows: pooling.valueCount, columns: hidden)
         }
@@ -130,6 +142,7 @@ extension PieceLayout {
                 columns: attention.querySize / own.outputGroupCount, expert: group)
         }
         addPanels(.output, rows: hidden, columns: own.outputSize)
+        addSharedEntries(layer, shape)
     }
 }
 
@@ -139,6 +152,10 @@ extension TensorSources {
         _ prefix: String
     ) -> TensorSource? {
         switch section.role {
+        case .indexerKey where own.shared != nil:
+            return TensorSource(prefix + "indexer.attn_k.weight", section)
+        case .indexerKeyNorm where own.shared != nil:
+            return TensorSource(prefix + "indexer.k_norm.weight", section)
         case .outputDown:
             return part(section, of: prefix + "attn_output_a.weight", count: own.outputGroupCount)
         case .entryBias:
@@ -170,11 +187,13 @@ struct CompressedWeights: Sendable {
     /// The projection of each group of heads' results.
     let outputDown: [PanelMatrix]
     let entries: PoolingWeights?
+    let shared: SharedEntryWeights?
 
     init(_ view: PieceView, _ own: ModelShape.Attention.Compressed, layer: Int, shape: ModelShape) {
         (queryNorm, keyNorm) = (view.vector(.queryNorm), view.vector(.keyNorm))
         sinks = view.vector(.sinks)
-        entries = shape.entryPooling(ofLayer: layer).map {
+        shared = SharedEntryWeights(view, layer: layer, shape: shape)
+        entries = (own.shared == nil ? shape.entryPooling(ofLayer: layer) : nil).map {
             PoolingWeights(
                 sizes: $0, biases: view.vector(.entryBias), norm: view.vector(.entryNorm))
         }

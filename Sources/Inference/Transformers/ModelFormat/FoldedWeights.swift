@@ -39,7 +39,9 @@ extension ModelShape {
                     switch mixer(ofLayer: layer) {
                     case .attention: true
                     case .deltaNet(let net): net.decayBound == nil
-                    case .latentAttention, .convolution, .mamba, .compressedAttention: false
+                    case .latentAttention, .convolution, .mamba, .compressedAttention,
+                        .relativeAttention:
+                        false
                     }
                 }, "a Hadamard transform outside a dense model of attention and Gated DeltaNet")
         try require(

@@ -28,6 +28,13 @@ struct FourthVersionParts: OptionSet {
     static let draftHead = FourthVersionParts(rawValue: 1 << 19)
     static let separateKeys = FourthVersionParts(rawValue: 1 << 20)
     static let folding = FourthVersionParts(rawValue: 1 << 21)
+    static let relativeAttention = FourthVersionParts(rawValue: 1 << 22)
+    static let depthAttention = FourthVersionParts(rawValue: 1 << 23)
+    static let loop = FourthVersionParts(rawValue: 1 << 24)
+    static let softCaps = FourthVersionParts(rawValue: 1 << 25)
+    static let delayedWeights = FourthVersionParts(rawValue: 1 << 26)
+    static let sharedEntries = FourthVersionParts(rawValue: 1 << 27)
+    static let laterNgramLayers = FourthVersionParts(rawValue: 1 << 28)
 }
 
 extension FourthVersionParts {
@@ -58,6 +65,13 @@ extension FourthVersionParts {
         if experts.hashedLayerCount > 0 { insert(.hashedLayers) }
         if shape.isDraftHead { insert(.draftHead) }
         if shape.folding != nil { insert(.folding) }
+        if shape.attention.relative != nil { insert(.relativeAttention) }
+        if shape.depthAttention != nil { insert(.depthAttention) }
+        if shape.depthAttention?.loop != nil { insert(.loop) }
+        if feedForward.softCaps != nil { insert(.softCaps) }
+        if shape.hyperConnections?.balancing?.isDelayed == true { insert(.delayedWeights) }
+        if shape.sharedEntries != nil { insert(.sharedEntries) }
+        if shape.ngrams?.laterLayers.isEmpty == false { insert(.laterNgramLayers) }
     }
 }
 
@@ -94,9 +108,21 @@ extension ByteWriter {
         write(varints: sizes.filter { $0 > 0 })
         write(layers: shape.attention.indexer?.fullLayers ?? [])
         if let folding = shape.folding { write(folding) }
+        if let own = shape.attention.relative { write(own) }
+        if let own = shape.depthAttention { writeVarint(own.span) }
+        if let loop = shape.depthAttention?.loop {
+            write(varints: [loop.start, loop.count, loop.passCount, loop.rank])
+        }
+        if let caps = feedForward.softCaps {
+            for cap in [caps.gate, caps.up] { write(cap.bitPattern) }
+        }
+        if let own = shape.sharedEntries { write(own) }
+        if let layers = shape.ngrams?.laterLayers, !layers.isEmpty {
+            write(varints: [layers.count] + layers)
+        }
     }
 
-    private mutating func write(varints numbers: [Int]) {
+    mutating func write(varints numbers: [Int]) {
         for number in numbers { writeVarint(number) }
     }
 
@@ -145,6 +171,38 @@ extension ShapeFields {
             shape.attention.indexer?.keys = .separate
         }
         if parts.contains(.folding) { shape.folding = try .init(from: &reader) }
+        try readLayerLinks(parts, &reader)
+    }
+
+    /// Reads the parameters of Inkling and DeepSeek V4.1, whose layers draw on earlier ones.
+    private mutating func readLayerLinks(_ parts: FourthVersionParts, _ reader: inout ByteReader)
+        throws(WireError)
+    {
+        if parts.contains(.relativeAttention) {
+            shape.attention.relative = try .init(from: &reader)
+        }
+        if parts.contains(.depthAttention) {
+            shape.depthAttention = .init(span: try reader.readCount(limit: Limits.layerCount))
+        }
+        if parts.contains(.loop) {
+            let sizes = try reader.readSizes(4)
+            shape.depthAttention?.loop = .init(
+                start: sizes[0], count: sizes[1], passCount: sizes[2], rank: sizes[3])
+        }
+        if parts.contains(.softCaps) {
+            shape.feedForward.softCaps = .init(
+                gate: try reader.readFloat(), up: try reader.readFloat())
+        }
+        shape.hyperConnections?.balancing?.isDelayed = parts.contains(.delayedWeights)
+        if parts.contains(.sharedEntries) {
+            let own = try ModelShape.SharedEntries(from: &reader, layerCount: shape.layerCount)
+            shape.attention.compressed?.shared = own
+        }
+        if parts.contains(.laterNgramLayers) {
+            let count = try reader.readCount(limit: Limits.ngramLayerCount)
+            let layers = try reader.readSizes(count)
+            shape.ngrams?.laterLayers = layers
+        }
     }
 
     private mutating func readMixers(_ parts: FourthVersionParts, _ reader: inout ByteReader)
@@ -202,7 +260,7 @@ extension ShapeFields {
             headSize: try reader.readCount(limit: Limits.headSize),
             convolutionRowCount: try reader.readCount(limit: Limits.convolutionRowCount),
             boundaryID: try reader.readCount(limit: Limits.vocabularyCount))
-        let length = try reader.readCount(limit: Limits.ngramLength)
+        let length = try reader.readCount(limit: Limits.ngramLength * Limits.ngramLayerCount)
         let headCount = try reader.readCount(limit: Limits.ngramHeadCount)
         for _ in 0..<length { ngrams.multipliers.append(try reader.readUInt64()) }
         for _ in 0..<headCount {
@@ -213,7 +271,7 @@ extension ShapeFields {
 }
 
 extension ByteReader {
-    fileprivate mutating func readSizes(_ count: Int) throws(WireError) -> [Int] {
+    mutating func readSizes(_ count: Int) throws(WireError) -> [Int] {
         var sizes: [Int] = []
         for _ in 0..<count { sizes.append(try readCount(limit: Limits.layerWidth)) }
         return sizes

@@ -20,6 +20,9 @@ extension ModelShape {
             public var epsilon: Float
             /// Whether the output head reads a weighted sum too (DeepSeek V4), or else the mean.
             public var weighsHead: Bool
+            /// Whether a block reads the streams with the weights that the block before computed,
+            /// as does the output head (DeepSeek V4.1).
+            public var isDelayed = false
 
             public init(roundCount: Int, epsilon: Float, weighsHead: Bool) {
                 (self.roundCount, self.epsilon, self.weighsHead) = (roundCount, epsilon, weighsHead)
@@ -28,6 +31,9 @@ extension ModelShape {
 
         /// The number of a block's weights in the balanced form.
         var balancedCount: Int { (2 + streamCount) * streamCount }
+
+        /// The number of weights that travel from layer to layer with a token's activations.
+        var carriedSize: Int { balancing?.isDelayed == true ? streamCount : 0 }
 
         public init(streamCount: Int, rank: Int) {
             self.streamCount = streamCount
@@ -46,7 +52,8 @@ extension ModelShape {
         if let own = hyperConnections.balancing {
             try require(own.roundCount, in: 1...Limits.balancingRoundCount, "Sinkhorn iterations")
             try require(
-                own.epsilon > 0 && own.epsilon < 1 && hyperConnections.rank == 0 && ngrams == nil,
+                own.epsilon > 0 && own.epsilon < 1 && hyperConnections.rank == 0
+                    && ngrams?.isEngram != false && !(own.isDelayed && own.weighsHead),
                 "balanced hyper-connections")
         } else {
             try require(hyperConnections.rank, in: 1...Limits.hiddenSize, "hyper-connection rank")
@@ -70,6 +77,7 @@ extension ShapeReader {
                 roundCount: try metadata.size(rounds),
                 epsilon: Float(try metadata.number("hyper_connection.epsilon", in: 0...1)),
                 weighsHead: has("output_hc_fn.weight"))
+            own.balancing?.isDelayed = traits.delaysStreamWeights
         } else {
             own.rank = try metadata.size("hyper_connection.low_rank")
         }
@@ -181,7 +189,7 @@ indirect enum ConnectionWeights: Sendable {
         guard let own = shape.hyperConnections else { return nil }
         if own.balancing == nil {
             self = .gated(
-                norms: view.streamNorm(roles.norm, shape: shape),
+                norms: view.vectors(roles.norm),
                 input: view.products([roles.down, roles.inject].compactMap { $0 }),
                 up: view.matrix(roles.up))
         } else if let biases = view.optionalVector(roles.biases) {
@@ -199,11 +207,5 @@ indirect enum ConnectionWeights: Sendable {
         case .balanced(let input, _, _, _): [input]
         case .mean: []
         }
-    }
-}
-
-extension PieceView {
-    func streamNorm(_ role: PieceLayout.Role, shape: ModelShape) -> [FloatVector] {
-        (0..<shape.streamCount).compactMap { optionalVector(role, expert: $0) }
     }
 }

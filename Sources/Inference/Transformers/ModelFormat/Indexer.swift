@@ -243,7 +243,9 @@ struct IndexerWeights: Sendable {
     let pooling: PoolingWeights?
 
     init?(_ view: PieceView, shape: ModelShape) {
-        guard let norm = view.norm(.indexerKeyNorm, .indexerKeyNormBias) else { return nil }
+        guard shape.attention.indexer != nil,
+            let norm = view.norm(.indexerKeyNorm, .indexerKeyNormBias)
+        else { return nil }
         keyNorm = norm
         queryNorm = view.optionalVector(.indexerQueryNorm)
         query = view.matrix(.indexerQuery)

@@ -28,6 +28,8 @@ public struct LayerWeights: Sendable {
     let feedForwardConnection: ConnectionWeights?
     let indexer: IndexerWeights?
     let ngrams: NgramWeights?
+    /// What takes the place of the two norms with attention over the depth.
+    let depth: DepthWeights?
 
     /// Loads a layer's weights as views into its piece. Throws unless the piece's size and header
     /// match `shape`.
@@ -60,7 +62,8 @@ public struct LayerWeights: Sendable {
         attentionConnection = ConnectionWeights(view, .attention, shape: shape)
         feedForwardConnection = ConnectionWeights(view, .feedForward, shape: shape)
         indexer = IndexerWeights(view, shape: shape)
-        ngrams = NgramWeights(view, shape: shape)
+        ngrams = NgramWeights(view, layer: layer, shape: shape)
+        depth = DepthWeights(view, layer: layer, shape: shape)
     }
 }
 
@@ -99,6 +102,7 @@ indirect enum MixerWeights: Sendable {
     case convolution(ConvolutionWeights)
     case mamba(MambaWeights)
     case compressedAttention(CompressedWeights)
+    case relativeAttention(RelativeWeights)
 
     init(_ view: PieceView, layer: Int, shape: ModelShape) {
         switch shape.mixer(ofLayer: layer) {
@@ -109,6 +113,7 @@ indirect enum MixerWeights: Sendable {
         case .mamba(let space): self = .mamba(MambaWeights(view, space))
         case .compressedAttention(let own):
             self = .compressedAttention(CompressedWeights(view, own, layer: layer, shape: shape))
+        case .relativeAttention: self = .relativeAttention(RelativeWeights(view))
         case .convolution:
             self = .convolution(
                 ConvolutionWeights(
@@ -333,6 +338,13 @@ struct PieceView: Sendable {
     /// Returns a weight vector from a model piece, or nil if the piece lacks it.
     func optionalVector(_ role: PieceLayout.Role, expert: Int = 0) -> FloatVector? {
         layout.section(role, expert: expert).map {
+            FloatVector(bytes: bytes, byteOffset: $0.offset, count: $0.columnCount)
+        }
+    }
+
+    /// Returns all vectors of a role, such as a norm for each residual stream.
+    func vectors(_ role: PieceLayout.Role) -> [FloatVector] {
+        layout.sections.filter { $0.role == role }.map {
             FloatVector(bytes: bytes, byteOffset: $0.offset, count: $0.columnCount)
         }
     }

@@ -8,7 +8,8 @@ extension ModelShape {
     /// have an MTP layer.
     public func mtpShape() throws(ModelError) -> ModelShape {
         guard textCodingVersion > 1, generatesText, layerInputSize == 0,
-            attention.borrowingLayerCount == 0
+            attention.borrowingLayerCount == 0, depthAttention == nil, sharedEntries == nil,
+            hyperConnections?.balancing?.isDelayed != true
         else {
             throw .unsupported("it has no MTP layer")
         }

@@ -22,6 +22,8 @@ extension ModelShape {
     public struct Axes: Hashable, Sendable {
         public var heightPairCount: Int
         public var widthPairCount: Int
+        /// The size of the first section, if the sections follow each other instead (GLM-OCR).
+        public var timePairCount: Int?
 
         /// The number of coordinates that a token has in multi-axis RoPE.
         static let count = 3
@@ -34,6 +36,10 @@ extension ModelShape {
         /// Returns the coordinate that a RoPE dimension pair follows: 0 for time, 1 for height and
         /// 2 for width.
         func axis(ofPair pair: Int) -> Int {
+            if let first = timePairCount {
+                let place = pair - first - heightPairCount
+                return pair < first || place >= widthPairCount ? 0 : place < 0 ? 1 : 2
+            }
             let (turn, axis) = pair.quotientAndRemainder(dividingBy: Self.count)
             return turn < (axis == 1 ? heightPairCount : widthPairCount) ? axis : 0
         }
@@ -64,7 +70,7 @@ extension ModelShape {
         guard images != ImageParts() else { return }
         try require(generatesText && attention.latent == nil, "image options")
         if let axes = images.axes {
-            for count in [axes.heightPairCount, axes.widthPairCount] {
+            for count in [axes.heightPairCount, axes.widthPairCount, axes.timePairCount ?? 0] {
                 try require(count, in: 0...Limits.headSize, "RoPE section")
             }
         }
@@ -97,10 +103,11 @@ extension ByteWriter {
     mutating func write(_ images: ModelShape.ImageParts) {
         write(images.attention.rawValue)
         writeVarint(images.featureLayerCount)
-        write(UInt8(images.axes == nil ? 0 : 1))
+        write(UInt8(images.axes.map { $0.timePairCount == nil ? 1 : 2 } ?? 0))
         guard let axes = images.axes else { return }
         writeVarint(axes.heightPairCount)
         writeVarint(axes.widthPairCount)
+        if let count = axes.timePairCount { writeVarint(count) }
     }
 }
 
@@ -110,9 +117,11 @@ extension ModelShape.ImageParts {
         guard let attention = Attention(rawValue: try reader.readUInt8()) else { throw .invalid }
         self.attention = attention
         featureLayerCount = try reader.readCount(limit: Limits.layerCount)
-        guard try reader.readUInt8() != 0 else { return }
+        let form = try reader.readUInt8()
+        guard form != 0 else { return }
         axes = ModelShape.Axes(
             heightPairCount: try reader.readCount(limit: Limits.headSize),
             widthPairCount: try reader.readCount(limit: Limits.headSize))
+        if form == 2 { axes?.timePairCount = try reader.readCount(limit: Limits.headSize) }
     }
 }

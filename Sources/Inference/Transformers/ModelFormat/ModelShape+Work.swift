@@ -31,7 +31,7 @@ extension ModelShape {
         var work = LayerWork(
             weightCount: matrices.reduce(0) { $0 + UInt64($1.rowCount * $1.columnCount) })
         switch mixer(ofLayer: layer) {
-        case .attention:
+        case .attention, .relativeAttention:
             work.attentionCount = UInt64(2 * attention.heads(ofLayer: layer).querySize)
             work.window = attention.hasWindow(layer: layer) ? attention.window : nil
         case .latentAttention(let latent):

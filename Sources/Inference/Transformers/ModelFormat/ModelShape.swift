@@ -74,6 +74,7 @@ public final class ModelShape: Hashable, Sendable {
         case convolution
         case mamba(Kernels.StateSpace)
         case compressedAttention(Attention.Compressed)
+        case relativeAttention(Attention.Relative)
     }
 
     public func mixer(ofLayer layer: Int) -> Mixer {
@@ -82,6 +83,7 @@ public final class ModelShape: Hashable, Sendable {
                 ?? .convolution
         }
         if let own = attention.compressed { return .compressedAttention(own) }
+        if let own = attention.relative { return .relativeAttention(own) }
         return attention.latent.map { .latentAttention($0) } ?? .attention
     }
 }
@@ -132,6 +134,8 @@ extension ModelShape {
         size = size &+ (parts.ngrams?.size ?? 0) &+ (attention.indexer?.carriedSize ?? 0)
         let experts = parts.feedForward.experts
         size = size &+ experts.hashedLayerCount &* experts.usedCount
+        size = size &+ (parts.hyperConnections?.carriedSize ?? 0)
+        size = size &+ (attention.compressed?.shared?.carriedSize(attention.headSize) ?? 0)
         for layer in lending {
             let heads = attention.heads(ofLayer: layer)
             size = size &+ 2 &* heads.cachedCount &* heads.size
@@ -145,12 +149,18 @@ extension ModelShape {
     /// The number of leading layers that receive more about a token than its hidden state, and
     /// from which the token can be looked up.
     public var tokenLayerCount: Int {
-        if layerInputSize > 0 || attention.borrowingLayerCount > 0 { return layerCount }
-        return max(ngrams.map { $0.layer + 1 } ?? 0, feedForward.experts.hashedLayerCount)
+        if layerInputSize > 0 || attention.borrowingLayerCount > 0 || depthAttention != nil {
+            return layerCount
+        }
+        return max(ngrams?.layers.last.map { $0 + 1 } ?? 0, feedForward.experts.hashedLayerCount)
     }
 
     /// The place of the n-gram embedding within each token's activations.
     var ngramRows: RowLayout { RowLayout(offset: residualSize, stride: rowSize) }
+
+    /// The place of the weights with which the next layer reads a token's residual streams, in a
+    /// model that computes them one block ahead. Anything about shared entries follows.
+    var carriedWeightRows: RowLayout { hashedRows(ofLayer: feedForward.experts.hashedLayerCount) }
 
     /// The size and place of a token's selected positions, which end its activations if layers
     /// reuse them.
@@ -178,6 +188,7 @@ extension ModelShape {
 
     /// Returns the layer whose keys and values `layer` reuses, or nil if it computes its own.
     package func lender(ofLayer layer: Int) -> Int? {
+        if let source = entrySource(ofLayer: layer) { return source == layer ? nil : source }
         guard layer >= layerCount - attention.borrowingLayerCount else { return nil }
         return lendingLayers.first {
             attention.hasWindow(layer: $0) == attention.hasWindow(layer: layer)
@@ -227,6 +238,8 @@ extension ModelShape {
         try validateReranker()
         try validateHyperConnections()
         try validateCompressedAttention()
+        try validateRelativeAttention()
+        try validateDepthAttention()
         try validateIndexer()
         try validateNgrams()
         try validateImages()
@@ -396,6 +409,12 @@ extension ModelShape {
         if let limit = feedForward.limit {
             try require(limit > 0 && limit <= 1e6 && feedForward.isGated, "gate limit")
         }
+        if let caps = feedForward.softCaps {
+            for cap in [caps.gate, caps.up] { try requireSoftCap(cap, "activation soft cap") }
+            try require(
+                feedForward.isGated && feedForward.activation == .silu && feedForward.limit == nil
+                    && attention.relative != nil, "soft-capped activation")
+        }
         let absent = feedForward.absentLayers
         try require(
             absent.isEmpty
@@ -480,6 +499,7 @@ extension ModelShape {
             var expertCount: Int
             var networkCount: Int
             var groupSize: Int?
+            var traits: [Bool]
         }
         var seen: Set<Kind> = []
         return (0..<layerCount).filter { layer in
@@ -488,11 +508,17 @@ extension ModelShape {
                 takesValuesFromKeys: attention.takesValuesFromKeys(layer: layer),
                 isBorrowing: layer >= layerCount - attention.borrowingLayerCount,
                 isFirst: encoder.skipsFirstNorm && layer == 0,
-                hasIndexer: indexer(ofLayer: layer) != nil, hasNgrams: ngrams?.layer == layer,
+                hasIndexer: indexer(ofLayer: layer) != nil,
+                hasNgrams: ngrams?.layers.contains(layer) == true,
                 size: feedForward.size(ofLayer: layer),
                 expertCount: feedForward.expertCount(ofLayer: layer),
                 networkCount: feedForward.networkCount(ofLayer: layer),
-                groupSize: attention.compressed?.groupSizes[layer])
+                groupSize: attention.compressed?.groupSizes[layer],
+                traits: [
+                    attention.hasWindow(layer: layer), depthAttention?.pass(ofLayer: layer) != nil,
+                    entrySource(ofLayer: layer) == layer,
+                    attention.compressed?.shared?.selectingLayers[layer] == true,
+                ])
             return seen.insert(kind).inserted
         }
     }

@@ -145,7 +145,7 @@ public final class PieceBuilder: Sendable {
     {
         var numbers = try storedVector(source, section)
         if source.factor != 1 { numbers = numbers.map { $0 * source.factor } }
-        if [.convolution, .ngramConvolution].contains(section.role) {
+        if [.convolution, .ngramConvolution, .distanceTable].contains(section.role) {
             // Transpose the checkpoint's (channels, taps) to (tokens, channels).
             let (width, tapCount) = (numbers.count / source.shape[1], source.shape[1])
             numbers = (0..<section.columnCount).map { index in
@@ -172,8 +172,10 @@ public final class PieceBuilder: Sendable {
             return zip(row, other).map { $0 - $1 }
         }
         if section.role == .expertTable { return try sources.expertTable(source) }
+        if section.role == .tokenMap { return try sources.tokenMap() }
         var all = try checkpoint.floats(source.name)
         for part in source.continuations { all += try checkpoint.floats(part.name) }
+        if let name = source.multiplier { all = zip(all, try checkpoint.floats(name)).map(*) }
         guard section.role != .positionBias else { return PositionBias.expanded(all) }
         return Array(all[source.start...].prefix(section.columnCount))
     }
@@ -240,7 +242,7 @@ extension TensorSources {
         of plain: PieceLayout, piece: Int, _ used: inout Set<String>
     ) throws(CheckpointError) -> WeightFormats {
         var formats = WeightFormats.float16
-        for section in plain.sections where section.role != .tokenizer {
+        for section in plain.sections where ![.tokenizer, .tokenMap].contains(section.role) {
             let source = source(of: section, piece: piece)
             guard !isZero(source, section) else { continue }
             for (index, part) in source.parts.enumerated() {
@@ -286,6 +288,12 @@ extension TensorSources {
         // The token type table has one row per type, and only the first is used.
         case .segment where tensor.shape.count == 2 && tensor.columnCount == section.columnCount:
             return tensor.shape
+        // The rows that pad the vocabulary are left out.
+        case .embedding, .head:
+            let isPadded =
+                MetadataReader(checkpoint).has("vocab_size_unpadded") && tensor.shape.count == 2
+                && tensor.rowCount > section.rowCount
+            return isPadded ? [tensor.rowCount, section.columnCount] : source.shape
         // A single-row matrix may be stored as a vector.
         case .sharedRouter where tensor.shape == [section.columnCount]: return tensor.shape
         default:

@@ -96,6 +96,10 @@ public struct PieceLayout: Hashable, Sendable {
             } else {
                 layout.addConnection(.head, shape)
             }
+            if shape.depthAttention != nil {
+                layout.addVector(.depthQuery, hidden)
+                layout.addVector(.embeddingNorm, hidden)
+            }
             if shape.head.hasBias { layout.addVector(.headBias, vocabulary) }
             layout.addPanels(.embedding, rows: vocabulary, columns: hidden)
             if !shape.head.isTied { layout.addPanels(.head, rows: vocabulary, columns: hidden) }
@@ -107,6 +111,7 @@ public struct PieceLayout: Hashable, Sendable {
             }
             if let ngrams = shape.ngrams {
                 layout.addPanels(.ngramTable, rows: ngrams.tableRowCount, columns: ngrams.headSize)
+                if ngrams.isEngram { layout.addVector(.tokenMap, vocabulary) }
             }
         }
         let experts = shape.feedForward.experts
@@ -225,7 +230,10 @@ extension PieceLayout {
         case feedForwardStreamBias, feedForwardStreamScale, indexerBias, indexerGate
         // Mamba-2, Kimi Delta Attention, compressed attention, and latent and hash-routed experts.
         case convolutionBias, skip, gateInput, decayUp, entryBias, entryNorm, outputDown
-        case latentDown, latentUp, expertTable
+        case latentDown, latentUp, expertTable, tokenMap
+        // Attention with relative positions, and over the depth.
+        case coefficients, coefficientScale, distanceTable, sinkInput, keyTaps, valueTaps
+        case depthQuery, feedForwardQuery, messageQuery, messageDown, messageGain, messageForget
     }
 }
 
@@ -244,12 +252,15 @@ public struct WeightFormats: Hashable, Sendable {
             .headStreamUp, .feedForwardStreamDown, .feedForwardStreamUp, .feedForwardInject,
             .indexerQuery, .indexerKey, .indexerWeights, .ngramKey, .ngramValue, .ngramTable,
             .indexerGate, .gateInput, .decayUp, .outputDown, .latentDown, .latentUp, .draftInput,
-            .draftOutput,
+            .draftOutput, .coefficients, .sinkInput, .keyTaps, .valueTaps, .messageDown,
+            .messageGain,
+            .messageForget,
         ]
     /// Small, precision-sensitive matrices that stay in Float16 when the rest are quantized.
     private static let precise: Set<PieceLayout.Role> = [
         .router, .position, .decayInput, .rate, .sharedRouter, .keyUp, .valueUp,
-        .attentionInject, .feedForwardInject, .indexerWeights, .gateInput, .decayUp,
+        .attentionInject, .feedForwardInject, .indexerWeights, .gateInput, .decayUp, .sinkInput,
+        .keyTaps, .valueTaps, .messageDown, .messageGain, .messageForget,
     ]
 
     private var formats = [WeightFormat](repeating: .float16, count: WeightFormats.roles.count)
@@ -356,7 +367,9 @@ extension PieceLayout {
 
     private mutating func addNorms(_ layer: Int, _ shape: ModelShape) {
         let (norms, hidden) = (shape.norms, shape.hiddenSize)
-        if shape.hyperConnections != nil {
+        if let own = shape.depthAttention {
+            addDepthAttention(own, layer, shape)
+        } else if shape.hyperConnections != nil {
             addConnection(.attention, shape)
             addConnection(.feedForward, shape)
         } else if !norms.hasOnlyPostNorms {
@@ -386,6 +399,7 @@ extension PieceLayout {
             addVector(.resultNorm, net.headSize)
         case .mamba(let space): addMambaVectors(space, shape)
         case .compressedAttention(let own): addVectors(of: own, layer, shape)
+        case .relativeAttention(let own): addVectors(of: own, layer, shape)
         case .convolution:
             addVector(.convolution, (shape.recurrence?.rowCount ?? 0) * shape.hiddenSize)
         }
@@ -459,6 +473,7 @@ extension PieceLayout {
             addPanels(.output, rows: hidden, columns: heads.querySize)
         case .latentAttention(let latent): addLatentMatrices(latent, shape)
         case .compressedAttention(let own): addMatrices(of: own, layer, shape)
+        case .relativeAttention(let own): addMatrices(of: own, layer, shape)
         case .mamba(let space):
             addPanels(.query, rows: space.inputSize, columns: hidden)
             addPanels(.output, rows: hidden, columns: space.innerSize)

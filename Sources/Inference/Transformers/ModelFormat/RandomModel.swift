@@ -22,6 +22,9 @@ public enum RandomModel {
                     let count = shape.feedForward.experts.count
                     return (0..<section.columnCount).map { _ in Float(random.below(count)) }
                 }
+                if section.role == .tokenMap {
+                    return (0..<section.columnCount).map { Float($0 / 2) }
+                }
                 // The decay rate must be negative.
                 let sign: Float = section.role == .decay ? -1 : 1
                 return (0..<section.columnCount).map { _ in sign * (1 + 0.5 * signed(&random)) }

@@ -22,6 +22,11 @@ extension ShapeReader {
             traits.activation != .squaredRelu
             && (experts.count > 0 || firstLayerHas("ffn_gate.weight") || isFused)
         shape.feedForward.limit = try readGateLimit()
+        if metadata.has("activation.situ_beta") {
+            shape.feedForward.softCaps = .init(
+                gate: Float(try metadata.number("activation.situ_beta", in: 0...1e6)),
+                up: Float(try metadata.number("activation.situ_linear_beta", in: 0...1e6)))
+        }
         guard traits.hasSingleBlocks else { return }
         let absent = (0..<shape.layerCount).map { !has("blk.\($0).ffn_norm.weight") }
         if absent.contains(true) { shape.feedForward.absentLayers = absent }
@@ -111,7 +116,7 @@ extension ShapeReader {
         experts.hasSelectionBias = has(prefix + "exp_probs_b.bias")
         // GGUF's gating function codes. Older files omit the key, and a selection bias then implies
         // sigmoid.
-        let usual = experts.hasSelectionBias ? 2 : 1
+        let usual = experts.hasSelectionBias || traits.routesWithSigmoid ? 2 : 1
         switch try metadata.integer("expert_gating_func") ?? usual {
         case 0, 1: break
         case 2: experts.areIndependent = true

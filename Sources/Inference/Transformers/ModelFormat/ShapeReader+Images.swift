@@ -28,6 +28,8 @@ extension ShapeReader {
         guard sections.count >= 3, sections.allSatisfy((0...Limits.headSize).contains) else {
             throw metadata.wrong(key, "three numbers of dimension pairs", "\(sections)")
         }
-        return ModelShape.Axes(heightPairCount: sections[1], widthPairCount: sections[2])
+        var axes = ModelShape.Axes(heightPairCount: sections[1], widthPairCount: sections[2])
+        if traits.hasConsecutiveAxes { axes.timePairCount = sections[0] }
+        return axes
     }
 }

@@ -61,6 +61,7 @@ struct ShapeReader {
         try readFeedForward()
         try readHead()
         try readHyperConnections()
+        try readDepthAttention()
         try readNgrams()
         try readScales()
         try readImageParts()
@@ -138,8 +139,8 @@ struct ShapeReader {
         }
     }
 
-    /// Returns the vocabulary size: the row count of the checkpoint's embedding matrix, which must
-    /// have `hiddenSize` columns.
+    /// Returns the vocabulary size: the row count of the checkpoint's embedding matrix, less any
+    /// declared padding. The matrix must have `hiddenSize` columns.
     private func readVocabularySize() throws(CheckpointError) -> Int {
         guard let embedding = checkpoint.tensor("token_embd.weight") else {
             throw .tensor(
@@ -152,7 +153,8 @@ struct ShapeReader {
                 expected: "two dimensions with \(shape.hiddenSize) columns",
                 found: "\(embedding.shape)")
         }
-        return embedding.rowCount
+        guard metadata.has("vocab_size_unpadded") else { return embedding.rowCount }
+        return try metadata.size("vocab_size_unpadded", most: embedding.rowCount)
     }
 
     private mutating func readPooling() throws(CheckpointError) {
@@ -233,6 +235,7 @@ struct ShapeReader {
 
 extension ShapeReader {
     mutating func readAttention() throws(CheckpointError) {
+        if metadata.has("attention.relative_length") { return try readRelativeAttention() }
         let headCount = try metadata.size("attention.head_count")
         if metadata.has("attention.output_lora_rank") {
             return try readCompressedAttention(headCount)
@@ -451,7 +454,7 @@ extension ShapeReader {
     /// Finds a checkpoint's sliding-window layers, from a list or from a repeating pattern with one
     /// full-attention layer per period. The period comes from the metadata or else from the
     /// architecture's defaults.
-    private func readWindowedLayers() throws(CheckpointError) -> [Bool] {
+    func readWindowedLayers() throws(CheckpointError) -> [Bool] {
         let key = "attention.sliding_window_pattern"
         var period = traits.windowPeriod
         switch metadata[key] {
@@ -497,7 +500,10 @@ extension ShapeReader {
             "attention.compress_rope_freq_base", in: bases, absent: usual)
         shape.rotation = ModelShape.Rotation(base: Float(base))
         if shape.attention.compressed != nil { shape.rotation.localBase = Float(usual) }
-        shape.rotation.style = traits.rotatesNeighbours ? .neighbouringPairs : .halves
+        // llama.cpp has multi-axis RoPE only for halves, so its converter reorders the heads.
+        let isReordered = traits.hasConsecutiveAxes && metadata.has("rope.dimension_sections")
+        shape.rotation.style =
+            traits.rotatesNeighbours && !isReordered ? .neighbouringPairs : .halves
         if size != shape.attention.headSize { shape.rotation.size = size }
         if hasLocalBase {
             let base = try metadata.number("rope.freq_base_swa", in: bases, absent: 10_000)

@@ -25,10 +25,13 @@ struct TensorSource {
     var continuations: [TensorSource] = []
     /// For a matrix whose columns are split over two tensors of the same shape, the second one.
     var rightHalf: String?
+    /// For a vector that is the product of two tensors of the same shape, the second one.
+    var multiplier: String?
 
     /// The source of each of the section's tensors.
     var parts: [TensorSource] {
-        [self] + continuations + (rightHalf.map { [TensorSource(name: $0, shape: shape)] } ?? [])
+        let second = (rightHalf ?? multiplier).map { TensorSource(name: $0, shape: shape) }
+        return [self] + continuations + (second.map { [$0] } ?? [])
     }
 
     /// Maps a range of an imported matrix's rows to contiguous row ranges of checkpoint tensors.
@@ -87,11 +90,13 @@ struct TensorSources {
     var keepsMXFP4: Bool { shape.textCodingVersion > 1 }
 
     func source(of section: PieceLayout.Section, piece: Int) -> TensorSource {
-        let prefix = piece == 0 ? "" : "blk.\(firstLayer + piece - 1)."
+        let layer = shape.depthAttention?.depth(ofLayer: piece - 1) ?? firstLayer + piece - 1
+        let prefix = piece == 0 ? "" : "blk.\(layer)."
         let isVector = section.format == .vector
         let plain = isVector ? [section.columnCount] : [section.rowCount, section.columnCount]
         if shape.isReranker, let own = rerankerSource(of: section) { return own }
         if let own = expertTableSource(of: section) { return own }
+        if let own = depthSource(of: section, piece: piece, prefix) { return own }
         if let own = connectionSource(of: section, prefix) ?? ngramSource(of: section, prefix) {
             return own
         }
@@ -226,6 +231,7 @@ extension TensorSources {
         case .attention: gatedSource(of: section, prefix)
         case .latentAttention: latentSource(of: section, prefix)
         case .compressedAttention(let own): compressedSource(of: section, own, layer: layer, prefix)
+        case .relativeAttention(let own): relativeSource(of: section, own, prefix)
         case .mamba(let space): mambaSource(of: section, space, prefix)
         case .deltaNet(let net) where net.decayBound != nil:
             kimiDeltaSource(of: section, net, prefix)

@@ -48,8 +48,12 @@ public struct UncheckedShape: Hashable, Sendable {
     public var targetHiddenSize = 0
     /// The Hadamard transform that the inputs of matmuls need, or nil for plain weights.
     public var folding: ModelShape.Folding?
+    /// The parameters of attention over the outputs of earlier layers, or nil for none (Inkling).
+    public var depthAttention: ModelShape.DepthAttention?
 
-    var streamCount: Int { hyperConnections?.streamCount ?? 1 }
+    var streamCount: Int {
+        hyperConnections?.streamCount ?? depthAttention?.streamCount(layerCount: layerCount) ?? 1
+    }
     var residualSize: Int { streamCount &* hiddenSize }
 
     /// Whether the model is an encoder, with bidirectional attention and no output head.
@@ -111,6 +115,9 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case glm5Next = 28
     case deepseek4 = 29
     case minimaxM3 = 30
+    case inkling2 = 31
+    case deepseek41 = 32
+    case glm4 = 33
 
     /// The last model architecture whose hyperparameters may use version 1 of their wire encoding.
     /// Nodes limited to that version support no later ones.
@@ -214,6 +221,8 @@ extension ModelShape {
         public var indexer: Indexer?
         /// The parameters of compressed attention, or nil for any other kind (DeepSeek V4).
         public var compressed: Compressed?
+        /// The parameters of attention with relative positions, or nil for any other (Inkling).
+        public var relative: Relative?
 
         public init(headCount: Int, keyValueHeadCount: Int, headSize: Int) {
             self.headCount = headCount
@@ -313,8 +322,18 @@ extension ModelShape {
         public var experts = Experts()
         /// The cap on a gate, and the bound on an up value's magnitude, or nil for none.
         public var limit: Float?
+        /// The soft caps that replace the activation, or nil for none (Inkling).
+        public var softCaps: SoftCaps?
         /// Whether each layer lacks a feed-forward network. Empty if none does (Nemotron).
         public var absentLayers: [Bool] = []
+
+        /// The bounds of the activation softCap(gate) * sigmoid(gate) * softCap(up).
+        public struct SoftCaps: Hashable, Sendable {
+            public var gate: Float
+            public var up: Float
+
+            public init(gate: Float, up: Float) { (self.gate, self.up) = (gate, up) }
+        }
 
         public init(size: Int) { self.size = size }
 

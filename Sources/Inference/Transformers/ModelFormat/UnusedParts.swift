@@ -53,7 +53,7 @@ extension TensorSources {
         // Blocks past the last layer draft tokens. transformers skips any others too.
         let mayHaveMore =
             checkpoint.format == .safetensors
-            || checkpoint.tensors.contains { $0.nameInLayer?.name.hasPrefix("nextn.") == true }
+            || checkpoint.tensors.contains(where: \.isOnlyInMTPLayers)
         for tensor in checkpoint.tensors where !used.contains(tensor.name) && !tensor.isForeign {
             let isHarmless =
                 tensor.nameInLayer.map {

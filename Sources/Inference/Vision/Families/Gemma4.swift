@@ -12,7 +12,7 @@ struct Gemma4: VisionFamily {
     static let projectorType = "gemma4v"
     static let architectures = ["gemma4"]
     static let marker = "<|image|>"
-    static let traits = LayerTraits(isGated: true, hasExtraNorms: true)
+    static let traits = LayerTraits(isGated: true, normsHeads: true, hasExtraNorms: true)
     static let names = VisionNames(
         layerPrefix: "vision_tower.encoder.layers.", layer: layerNames,
         others: [

@@ -83,11 +83,7 @@ struct Pixtral: VisionFamily {
     {
         var source = usual
         if section.name == "mm.patch_merger.weight" {
-            // The checkpoint orders a token's features by channel first, and a piece by patch.
-            let (width, count) = (shape.hiddenSize, shape.patchesPerToken)
-            source.elements = { row, column in
-                [(row * width + column % width) * count + column / width]
-            }
+            source.orderByPatch(shape)
         } else if files.isGGUF,
             ["attn_q.weight", "attn_k.weight"].contains(where: section.name.hasSuffix)
         {

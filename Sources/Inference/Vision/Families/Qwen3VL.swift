@@ -124,7 +124,7 @@ extension Qwen3VL {
         {
             let name = "v.blk.\(parts[2]).attn_qkv.\(parts[4])"
             let offset = third * shape.attentionSize
-            source.names = [files.isGGUF ? name : Self.names.translated(name)]
+            source.names = [files.isGGUF ? name : shape.kind.family.names.translated(name)]
             source.dimensions[0] *= 3
             source.row = { offset + $0 }
         } else if parts[1] == "deepstack", !files.isGGUF,
