@@ -53,11 +53,20 @@ class Program:
         return last_json(done.stdout)
 
 
-def stored_bytes(group: Group, is_nvfp4: bool) -> float:
+def has_narrow_scales(model: Description, group: Group) -> bool:
+    """Whether a tensor has a scale for every 32 weights of a row."""
+    names = (group.names[0] + "_scale", group.names[0].removesuffix("weight") + "scale")
+    scales = (each for each in model.groups if each.names[0] in names and each.shape)
+    return any(each.shape[-1] * 32 == group.shape[-1] for each in scales)
+
+
+def stored_bytes(model: Description, group: Group, is_nvfp4: bool) -> float:
     """A tensor's size after import, by "Weight formats" in docs/reference/model-support.md."""
     if group.type in PACKED_TYPES:
         return group.parameter_count * (20 if is_nvfp4 else 17) / 32
     if group.type.startswith("F8_"):
+        if has_narrow_scales(model, group):
+            return group.parameter_count * 2
         # The keys' half of this matrix is transposed, and so becomes F16.
         is_split = group.names[0].endswith(".kv_b_proj.weight")
         return group.parameter_count * ((17 / 16 + 2) / 2 if is_split else 17 / 16)
@@ -72,13 +81,14 @@ def expected_pieces(model: Description) -> dict[str, float]:
     pieces: dict[str, float] = defaultdict(float)
     layers: dict[int, float] = defaultdict(float)
     for group in model.groups:
-        size = stored_bytes(group, is_nvfp4)
+        size = stored_bytes(model, group, is_nvfp4)
         if group.part in ("ends", "mtp"):
             pieces[group.part] += size * len(group.names)
         elif size and group.part.endswith("layers"):
             for name in group.names:
                 layers[int(LAYER_NUMBER.findall(name)[0]) - (group.part == "joined layers")] += size
-    return pieces | {f"layer {index}": layers[block] for index, block in enumerate(sorted(layers))}
+    order = map(int, model.pieces.get("order", sorted(layers)))
+    return pieces | {f"layer {index}": layers[block] for index, block in enumerate(order)}
 
 
 def reported_pieces(info: JSON) -> dict[str, int]:

@@ -19,7 +19,7 @@ GGML_TYPES = {
     "Q2_K": Format(10, 256, 84), "Q3_K": Format(11, 256, 110), "Q4_K": Q4_K,
     "Q5_K": Format(13, 256, 176), "Q6_K": Q6_K, "IQ1_S": Format(19, 256, 50),
     "IQ2_XXS": Format(16, 256, 66), "IQ2_XS": Format(17, 256, 74), "IQ3_XXS": Format(18, 256, 98),
-    "IQ4_NL": Format(20, 32, 18), "IQ4_XS": Format(23, 256, 136),
+    "IQ4_NL": Format(20, 32, 18), "IQ4_XS": Format(23, 256, 136), "PQ2_0": Format(142, 128, 34),
 }  # fmt: skip
 # Bytes per element of the types that only safetensors have.
 ELEMENT_SIZES = {"U8": 1, "I8": 1, "F8_E4M3": 1, "F8_E8M0": 1, "I64": 8}
@@ -27,8 +27,10 @@ ELEMENT_SIZES = {"U8": 1, "I8": 1, "F8_E4M3": 1, "F8_E8M0": 1, "I64": 8}
 PACKED_TYPES = ("U8", "I8")
 SCALE_SUFFIXES = (
     ".scale", "_scales", ".weight_scale", ".weight_scale_2", ".weight_scale_inv", ".input_scale",
-    "_global_scale", ".k_scale", ".v_scale",
+    "_global_scale", ".k_scale", ".v_scale", "_weight_scale", "_amax", "_scale_denominator",
 )  # fmt: skip
+# These scales of Gemma 4 and Inkling are learned, and have nothing to do with quantization.
+LEARNED_SCALES = (".router.scale", "_clip.scale")
 TEXT_PARTS = ("ends", "layers", "joined layers")
 PARTS = (*TEXT_PARTS, "mtp", "vision", "unused")
 UNITS = {"": 1, "M": 10**6, "B": 10**9, "GB": 10**9, "MiB": 2**20, "GiB": 2**30}
@@ -57,8 +59,7 @@ class Group(NamedTuple):
 
     @property
     def parameter_count(self) -> int:
-        # Gemma 4's `router.scale` is learned, and is not a quantization scale.
-        if self.names[0].endswith(SCALE_SUFFIXES) and ".router." not in self.names[0]:
+        if self.names[0].endswith(SCALE_SUFFIXES) and not self.names[0].endswith(LEARNED_SCALES):
             return 0
         return math.prod(self.shape) * (2 if self.type in PACKED_TYPES else 1)
 
@@ -69,6 +70,7 @@ class Description:
     published: JSON = field(default_factory=dict)
     info: JSON = field(default_factory=dict)
     plan: JSON = field(default_factory=dict)
+    pieces: JSON = field(default_factory=dict)
     tolerance: JSON = field(default_factory=dict)
     gguf: JSON = field(default_factory=dict)
     json_files: dict[str, JSON] = field(default_factory=lambda: defaultdict(dict))
@@ -126,7 +128,7 @@ def add_key(model: Description, section: str, line: str) -> None:
     else:
         table = {
             "published": model.published, "info": model.info, "plan": model.plan,
-            "tolerance": model.tolerance, "gguf": model.gguf,
+            "pieces": model.pieces, "tolerance": model.tolerance, "gguf": model.gguf,
         }[name]  # fmt: skip
         pattern = ".".join([*path, pattern])
     table.update(dict.fromkeys(expand(pattern), parse_value(text)))
