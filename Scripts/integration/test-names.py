@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Runs random pulls on three computers, and checks that a name changes only when that is asked for.
 
-Then it checks what an update downloads, exports a model, and reads Ollama's store.
+It also checks what a pull downloads and refuses, exports a model, and reads Ollama's store.
 
-usage: test-names.py BORED [SEED...]    (root, iproute2)
+usage: test-names.py BORED [SEED...]    (root, iproute2, curl, make reference-models)
 """
 
 import hashlib
@@ -16,10 +16,11 @@ from subprocess import CompletedProcess
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from lab import wide_model
+from lab import ROOT, wide_model
+from lab.commands import last_json, output_of
 from lab.core import Lab
 from lab.errors import expect
-from lab.household import MACHINES, check
+from lab.household import MACHINES, PATIENCE, check
 from lab.hub_home import HubHome
 from lab.isolation import isolated
 from lab.publisher import Files, llama, sharded
@@ -183,6 +184,56 @@ def check_revisions(home: Home) -> None:
     check("rm does not choose among models", home.alone("revisions", "rm", "maker/lay").returncode)
 
 
+def check_settings(home: Home) -> None:
+    def pull(count: int) -> CompletedProcess[str]:
+        settings = json.dumps({"suppress_tokens": list(range(count))}).encode()
+        home.hub.publish("maker/mute", llama(5, "A") | {"generation_config.json": settings})
+        return home.alone("settings", "pull", "maker/mute")
+
+    check("too many suppressed tokens are refused", "more than 48" in pull(49).stderr)
+    pull(48)
+    done = home.alone("settings", "prompt", "Once", "--model", "mute", "--temperature", "5",
+                      "--top-p", "1", "--max-tokens", "200", "--alone", "--json")
+    check("as many as are allowed are never sampled", min(last_json(done.stdout)["ids"]) >= 48)
+
+
+def check_mtp_files(home: Home) -> None:
+    folder = ROOT / ".build/reference-models/random/rand-qwen35moe"
+    home.hub.publish("maker/fast", {path.name: path.read_bytes() for path in folder.glob("apart/*")})
+    home.alone("apart", "pull", "maker/fast")
+    home.alone("whole", "model", "import", str(folder / "rand-qwen35moe-F16.gguf"))
+    pieces = [sorted(path.name for path in Path(home.lab.data(data), "models/pieces").iterdir())
+              for data in ("apart", "whole")]
+    check("a pull takes the MTP layer from its own file", pieces[0] and pieces[0] == pieces[1])
+    check("and is then up to date", "up to date" in home.alone("apart", "pull", "fast").stdout)
+
+
+def check_memory(home: Home) -> None:
+    node = home.lab.spawn_node("bench", "--memory", "16M")
+    node.await_event("ready", PATIENCE)
+    home.hub.publish("maker/epic", llama(6, "A"))
+    old = last_json(home.attempt("bench", "pull", "maker/epic", "--json").stdout)["digest"]
+    home.hub.publish("maker/epic", llama(6, "A", 16_384))
+    done = home.attempt("bench", "pull", "epic")
+    check("an update that outgrows the memory is refused",
+          done.returncode and "more memory than" in " ".join(done.stderr.split()))
+    check("and the name keeps its meaning", old in home.attempt("bench", "list", "--json").stdout)
+    node.terminate()
+    node.wait()
+
+
+def check_plain_text(home: Home) -> None:
+    home.hub.publish("maker/base", {"base-Q8_0.gguf": home.gguf(7, "no template")})
+    home.run("desk", "pull", "maker/base")
+    home.serve("desk")
+    chat = {"model": "base", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}
+    reply = output_of(*home.lab.inside("desk", [
+        "curl", "-si", "--noproxy", "*", "http://127.0.0.1:7777/v1/chat/completions", "--json",
+        json.dumps(chat)]))
+    check("a chat as plain text says so", "X-Chat-Template: none" in reply)
+    home.run("desk", "rm", "base")
+
+
 def check_exports(home: Home) -> None:
     folder = home.lab.directory / "export"
     run = ("run", "ode", "Once", "--seed", "1", "--max-tokens", "20", "--alone")
@@ -222,13 +273,17 @@ def check_ollama(home: Home) -> None:
 def main() -> None:
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    with isolated(in_memory=True), Lab(Path(sys.argv[1]), Path(".build/name-logs")) as lab:
+    with isolated("curl", in_memory=True), Lab(Path(sys.argv[1]), Path(".build/name-logs")) as lab:
         home = Home(lab)
         check_downloads(home)
         check_revisions(home)
+        check_settings(home)
+        check_mtp_files(home)
+        check_memory(home)
         check_exports(home)
         check_ollama(home)
         home.join()
+        check_plain_text(home)
         for seed in sys.argv[2:] or ["1"]:
             check_names(home, int(seed))
 

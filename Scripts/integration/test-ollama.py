@@ -92,6 +92,7 @@ CASES = {
     "gptoss": random("gptoss", fields={"experts_per_token": 2, "initial_context_length": 64}),
     "deepseek3": random("deepseek3", refusal="unsplit attn_kv_b"),
     "glmflash": random("glmflash"),
+    "glmocr": Case("vision/glmocr/hf", is_legacy=False),
     "lfm2": random("lfm2"),
     "lfm2vl": Case("lfm2", TIED | {"layer_types": ["conv", "full_attention"] * 2}, PAIRS, {
         "model_type": "lfm2_vl", "vision_config": SIGLIP, "projector_hidden_size": 16}),

@@ -1,5 +1,6 @@
 import Adapters
 import Tensors
+import TestModels
 import Testing
 import Transformers
 
@@ -43,6 +44,17 @@ struct MergeTests {
         files.rename(text, other)
         try files.set("fan_in_fan_out", "true")
         #expect(try base.merging(files.open()) == plain)
+    }
+
+    @Test(.reference) func `a model with a Hadamard transform takes no adapter`() throws {
+        let shape = try ModelShape(ReferenceModels.gguf("folded/qwen3.gguf"))
+        let adapter = try PEFTFiles("llama").open()
+        let error = #expect(throws: AdapterError.self) {
+            try AdapterMerge(
+                adapter, into: shape, layouts: (0...shape.layerCount).map { .piece($0, of: shape) },
+                encoder: nil)
+        }
+        #expect(error.map { "\($0)" }?.contains("Hadamard") == true)
     }
 
     @Test func `a piece changes only if it has an update that is not zero`() throws {

@@ -15,7 +15,7 @@ import Testing
 
     init() throws { mesh = try ProcessMesh(named: "images") }
 
-    @Test(arguments: ["smolvlm", "qwen3vl", "mistral3", "gemma3", "gemma4"])
+    @Test(arguments: ["smolvlm", "qwen3vl", "mistral3", "gemma3", "gemma4", "glmocr"])
     func `prompts and their greedy tokens are those of transformers`(model: String) throws {
         try mesh.importVisionModel(model)
         let cases = try ReferenceModels.json("vision/\(model)/reference.json")["cases"]?.array ?? []
@@ -33,6 +33,24 @@ import Testing
             #expect(answer["promptIds"] == expected["ids"], "\(answer["error"] ?? .null)")
             #expect(answer["ids"] == expected["greedy_ids"])
         }
+    }
+
+    @Test(arguments: ["qwen3vl", "glmocr"])
+    func `a template that knows no images gets the tokens around them`(model: String) throws {
+        let (source, copy) = (ProcessMesh.visionFolder + model + "/hf/", mesh.clientData + "/bare/")
+        try #require(unsafe mkdir(copy, 0o700) == 0)
+        for name in Files.list(source) where name != "chat_template.jinja" {
+            try #require(unsafe symlink(source + name, copy + name) == 0)
+        }
+        _ = try mesh.clientFile(
+            "bare/chat_template.jinja",
+            "{% for m in messages %}{{ '<|im_start|>' + m.role + '\\n' + m.content + "
+                + "'<|im_end|>\\n' }}{% endfor %}{{ '<|im_start|>assistant\\n' }}")
+        _ = try mesh.run(["model", "import", copy, "--name", "bare", "--data", mesh.clientData])
+        let expected = try ReferenceModels.json("vision/\(model)/reference.json")["cases"]?.array?[
+            0]
+        let limit = expected?["token_limit"]?.integer.map { ["--image-tokens", "\($0)"] } ?? []
+        #expect(try mesh.greedy(question + limit, model: "bare")["promptIds"] == expected?["ids"])
     }
 
     @Test func `text stays text, and no template loses an image or a text`() throws {

@@ -68,6 +68,15 @@ struct FamilyTemplateTests {
         #expect(text == "<s><|turn>user\nHi<turn|>\n<|turn>model\n")
     }
 
+    @Test func `GLM-OCR has a format of its own`() throws {
+        let turns = [("system", "Read."), ("user", "A"), ("assistant", " B "), ("user", "C")]
+        let text = try template(["[gMASK]", "<arg_key>", "<|begin_of_image|>"])
+            .render(turns.map { ChatMessage(role: $0, content: $1) })
+        #expect(
+            text == "[gMASK]<sop><|system|>\nRead.<|user|>\nA<|assistant|>\n<think></think>\nB"
+                + "<|user|>\nC<|assistant|>\n")
+    }
+
     @Test(arguments: [["<｜User｜>"], ["[gMASK]", "<|assistant|>"], ["<|START_OF_TURN_TOKEN|>"]])
     func `a chat model whose format is unknown refuses chats`(tokens: [String]) throws {
         let template = try template(tokens)

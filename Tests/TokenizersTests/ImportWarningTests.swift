@@ -73,7 +73,7 @@ struct ImportWarningTests {
         let names = (100...100 + Limits.templateTextCount).map { "t\($0)_token" }
         let members = names.map { #""\#($0)": "a", "# }.joined()
         let found = try warnings(checkpoint(#"{\#(members)"chat_template": "\#(names.joined())"}"#))
-        #expect(found.count == 1 && found[0].contains("'t100_token' and 64 more"), "\(found)")
+        #expect(found.count == 1 && found[0].contains("'t107_token' and 57 more"), "\(found)")
     }
 
     @Test func `a token ID outside the vocabulary is reported, unless it means none`() throws {

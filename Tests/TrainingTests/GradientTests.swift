@@ -3,6 +3,7 @@ import Primitives
 import Synchronization
 import Tensors
 import TestFigures
+import TestModels
 import Testing
 import Training
 import Transformers
@@ -110,6 +111,11 @@ import Transformers
             ($0.feedForward.experts.count, $0.feedForward.experts.usedCount) = (4, 2)
         }
         #expect(experts?.contains("mixture-of-experts") == true)
+    }
+
+    @Test(.reference) func `a model with a Hadamard transform is refused`() throws {
+        let shape = try ModelShape(ReferenceModels.gguf("folded/qwen3.gguf"))
+        #expect(TrainableModel.obstacle(in: shape)?.contains("Hadamard") == true)
     }
 
     @Test func `bfloat16 rounds to even, has one zero and refuses what is not finite`() {

@@ -123,6 +123,16 @@ private func message(_ body: @autoclosure () throws -> Any) -> String {
         let text = message(try builder.open())
         #expect(text.contains("Ollama's converter, which lost the RoPE base"))
     }
+
+    @Test func `of SmolLM gets its pre-tokenizer by its vocabulary`() throws {
+        var builder = gguf("llama", [:])
+        builder.add("general.file_type", 1)
+        builder.add("tokenizer.ggml.pre", "default")
+        #expect(try builder.open().metadata["tokenizer.ggml.pre"] == .string("default"))
+        builder.add(
+            "tokenizer.ggml.tokens", ["<|endoftext|>", "<|im_start|>", "<|im_end|>", "<repo_name>"])
+        #expect(try builder.open().metadata["tokenizer.ggml.pre"] == .string("smollm"))
+    }
 }
 
 @Suite struct `an earlier import` {

@@ -49,6 +49,18 @@ struct SamplingDefaultsTests {
         }
     }
 
+    @Test(arguments: [(48, [5, 258_882, 258_883]), (42, [5])])
+    func `Gemma 4 12B never writes its marks, whatever its files say`(layers: Int, ids: [Int])
+        throws
+    {
+        let parts = UncheckedShape(
+            architecture: .gemma4, layerCount: layers, hiddenSize: 8, vocabularySize: 262_144,
+            contextLength: 8, norms: .init(epsilon: 1e-6))
+        var advice = SamplingDefaults()
+        advice.suppressedIDs = [5, 262_144]
+        #expect(advice.completed(for: try ModelShape(parts)).suppressedIDs == ids)
+    }
+
     @Test func `settings that would change a response are named, unless they are off`() throws {
         var builder = DirectoryBuilder()
         let text = """

@@ -10,8 +10,11 @@ public struct ImageMarkup: Sendable {
     public var token: String
     /// For each image of a chat, in order, the text that takes the place of the template's marker.
     public var texts: [String]
+    /// The marker with any tokens that belong around it, for templates that know no images.
+    public var spelling: String
 
-    public init(marker: String, token: String, texts: [String]) {
+    public init(marker: String, token: String, texts: [String], spelling: String? = nil) {
+        self.spelling = spelling ?? marker
         self.marker = marker
         self.token = token
         self.texts = texts
@@ -41,7 +44,7 @@ extension TextModel {
         var texts = (try? pieces(messages)) ?? []
         // Many templates drop or reject the images of tools, and some know no content parts.
         for keepsUsersParts in [true, false] where texts.count != images.texts.count + 1 {
-            let spelling = spelling(ofImage: images.marker)
+            let spelling = spelling(of: images)
             let spelled = messages.map { message in
                 keepsUsersParts && message["role"]?.string == "user"
                     ? message : message.spellingImages(as: spelling)
@@ -59,13 +62,13 @@ extension TextModel {
 
     /// What the chat template writes for an image between two texts of a user message. Some models
     /// put further tokens around the image's marker.
-    private func spelling(ofImage marker: String) -> String {
+    private func spelling(of images: ImageMarkup) -> String {
         let (probe, image) = (JSONValue.textPart(ChatTemplate.probe), JSONValue.part("image"))
         let message = ChatMessage(role: "user", content: "").json
         let text = try? template?.render([message.withContent(.array([probe, image, probe]))])
         let pieces = text?.pieces(between: ChatTemplate.probe) ?? []
-        return pieces.count == 3 && pieces[1].pieces(between: marker).count == 2
-            ? pieces[1] : marker
+        return pieces.count == 3 && pieces[1].pieces(between: images.marker).count == 2
+            ? pieces[1] : images.spelling
     }
 }
 

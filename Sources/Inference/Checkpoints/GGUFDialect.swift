@@ -78,6 +78,11 @@ struct GGUFDialect {
                 self[key + "_mla"] = self[key]
             }
             rename(to: "deepseek2")
+        case "glmocr":
+            if self["rope.partial_rotary_factor"] == .double(1) {
+                self["rope.partial_rotary_factor"] = nil
+            }
+            rename(to: "glm4")
         case "lfm2" where isOllamas:
             self["feed_forward_length"] = outputCount("blk.0.ffn_gate.weight")
         case "llama":
@@ -170,6 +175,8 @@ struct GGUFDialect {
             "attn_sinks": "attn_sinks.weight", "ffn_latent_in.weight": "ffn_latent_down.weight",
             "ffn_latent_out.weight": "ffn_latent_up.weight",
             "ffn_gate_inp.per_expert_scale": "ffn_down_exps.scale",
+            "post_attn_norm.weight": "post_attention_norm.weight",
+            "post_ffn_norm.weight": "post_ffw_norm.weight",
         ]
         // It swaps the names of two of Mixtral's projections.
         let (up, down) = ("ffn_up_exps.weight", "ffn_down_exps.weight")
@@ -195,9 +202,8 @@ struct GGUFDialect {
             metadata[key + "model"] = .string("gemma4")
         }
         let usual = [
-            ("gpt-oss", "gpt-4o"), ("lfm2", "lfm2"), ("mistral3", "tekken"),
-            ("nemotron_h", "tekken"),
-            ("olmo2", "dbrx"), ("qwen35", "qwen35"), ("qwen", "qwen2"),
+            ("glm4", "glm4"), ("gpt-oss", "gpt-4o"), ("lfm2", "lfm2"), ("mistral3", "tekken"),
+            ("nemotron_h", "tekken"), ("olmo2", "dbrx"), ("qwen35", "qwen35"), ("qwen", "qwen2"),
         ].first { architecture.hasPrefix($0.0) }
         guard metadata[key + "pre"] == .string("default") else { return }
         if let usual {

@@ -31,6 +31,8 @@ enum FamilyTemplates {
     static func source(for model: TokenizerModel) -> String? {
         let specials = Set(model.tokens.indices.filter(model.isSpecial).map { model.tokens[$0] })
         func has(_ token: String) -> Bool { specials.contains(Array(token.utf8)) }
+        // GLM-OCR has the special tokens of GLM 4.7 in a much smaller vocabulary.
+        if has("[gMASK]"), has("<|begin_of_image|>"), model.tokens.count < 100_000 { return glmOCR }
         return all.first { $0.tokens.allSatisfy(has) }?.source
             ?? (otherTurnTokens.contains(where: has) ? refusal : nil)
     }
@@ -70,6 +72,11 @@ enum FamilyTemplates {
         "{% for m in messages %}{{ '<|start_of_role|>' + m.role + '<|end_of_role|>' + m.content "
         + "+ '<|end_of_text|>\n' }}{% endfor %}{% if add_generation_prompt %}"
         + "{{ '<|start_of_role|>assistant<|end_of_role|>' }}{% endif %}"
+
+    private static let glmOCR =
+        "[gMASK]<sop>{% for m in messages %}{{ '<|' + m.role + '|>\n' }}"
+        + "{{ '<think></think>\n' + m.content | trim if m.role == 'assistant' else m.content }}"
+        + "{% endfor %}{% if add_generation_prompt %}{{ '<|assistant|>\n' }}{% endif %}"
 
     private static let phi =
         "{% for m in messages %}{{ '<|' + m.role + '|>\n' + m.content + '<|end|>\n' }}"

@@ -143,10 +143,10 @@ extension TokenizerModel {
         return warnings
     }
 
-    /// Names the first item of a list in a warning, as in `token 'a'` or `tokens 'a' and 2 more`.
+    /// Names the first items of a list in a warning, as in `token 'a'` or `tokens 'a', 'b'`.
     private static func some(_ names: [String], _ noun: String) -> String {
-        let first = "'\(names[0].prefix(80))'"
-        return names.count == 1
-            ? "\(noun) \(first)" : "\(noun)s \(first) and \(names.count - 1) more"
+        let shown = names.prefix(8).map { "'\($0.prefix(80))'" }
+        return "\(noun)\(names.count == 1 ? "" : "s") \(shown.joined(separator: ", "))"
+            + (names.count > shown.count ? " and \(names.count - shown.count) more" : "")
     }
 }

@@ -28,6 +28,8 @@ public struct VisionEncoder: Sendable {
 
     /// The text that the model's chat template writes for an image.
     public var marker: String { shape.kind.family.marker }
+    /// The marker with the tokens that the publisher's template puts around it.
+    public var spelling: String { shape.kind.family.spelling }
     /// The text of the token that holds the place of one of an image's embeddings in a prompt.
     public var imageToken: String { shape.imageToken }
     /// The hidden size of the text model that a vision encoder was made for.

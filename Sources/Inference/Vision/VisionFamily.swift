@@ -15,6 +15,8 @@ protocol VisionFamily: Sendable {
     static var architectures: [String] { get }
     /// The text that a model's chat template writes for an image.
     static var marker: String { get }
+    /// The marker with the tokens that the publisher's template puts around it.
+    static var spelling: String { get }
     static var traits: LayerTraits { get }
     /// The Hugging Face names of a vision encoder's tensors.
     static var names: VisionNames { get }
@@ -55,6 +57,8 @@ protocol VisionFamily: Sendable {
 }
 
 extension VisionFamily {
+    static var spelling: String { marker }
+
     func source(of section: VisionSection, usual: WeightSource, in files: VisionFiles)
         -> WeightSource
     {

@@ -47,7 +47,8 @@ extension OpenedModel {
     func markup(of images: [PlannedImage]) -> ImageMarkup? {
         guard let encoder = vision?.encoder, !images.isEmpty else { return nil }
         return ImageMarkup(
-            marker: encoder.marker, token: encoder.imageToken, texts: images.map(\.plan.text))
+            marker: encoder.marker, token: encoder.imageToken, texts: images.map(\.plan.text),
+            spelling: encoder.spelling)
     }
 
     /// The memory that the embeddings of a prompt's images take.

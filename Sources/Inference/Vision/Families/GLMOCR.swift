@@ -10,6 +10,7 @@ struct GLMOCR: VisionFamily {
     static let projectorType = "glm4v"
     static let architectures = ["glm4"]
     static let marker = "<|image|>"
+    static let spelling = "<|begin_of_image|>\(marker)<|end_of_image|>"
     static let traits = LayerTraits(
         hasBiases: true, keepsRMSNorm: true, isGated: true, normsHeads: true)
     static let names = VisionNames(

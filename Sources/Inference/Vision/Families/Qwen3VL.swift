@@ -16,6 +16,7 @@ struct Qwen3VL: VisionFamily {
         "qwen3vl", "qwen3vlmoe", "qwen35", "qwen35moe", "qwen4", "qwen4exp",
     ]
     static let marker = "<|image_pad|>"
+    static let spelling = "<|vision_start|>\(marker)<|vision_end|>"
     static let traits = LayerTraits(hasBiases: true)
     static let names = VisionNames(
         layerPrefix: "visual.blocks.",
