@@ -3,6 +3,7 @@
 import functools
 import json
 import math
+import re
 import struct
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,7 @@ VALUE_TYPES = {
 ARRAY, ALIGNMENT = 9, 32
 NORMAL_TOKEN, BYTE_TOKEN = 1, 6
 TENSORS_PER_SHARD = 5_000
+OUTPUT_HEAD = re.compile(r"(lm_head|head|.*\.unembed)\.weight")
 # The characters that stand for bytes in byte-level BPE.
 ALPHABET = [chr(code) for code in [*range(33, 127), *range(161, 173), *range(174, 324)]]
 WORD_PIECES = ["[PAD]", "[UNK]", "[CLS]", "[SEP]", "[MASK]"]
@@ -103,7 +105,12 @@ def write_shard(path: Path, tensors: Tensors) -> None:
     header = json.dumps(entries, separators=(",", ":")).encode()
     header += b" " * (-len(header) % 8)
     with path.open("wb") as file:
-        file.truncate(file.write(struct.pack("<Q", len(header)) + header) + end)
+        start = file.write(struct.pack("<Q", len(header)) + header)
+        file.truncate(start + end)
+        # An output head of zeros would equal the embedding, and so be taken for a tied one.
+        for name in filter(OUTPUT_HEAD.fullmatch, entries):
+            file.seek(start + entries[name]["data_offsets"][0])
+            file.write(b"\1")
 
 
 def placeholder_tokenizer() -> JSON:
