@@ -11,7 +11,7 @@ import re
 import sys
 import tempfile
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
@@ -102,18 +102,9 @@ def wrong_fields(expected: JSON, found: JSON) -> Iterator[str]:
             yield f"{key} is {found.get(key)} instead of {value}"
 
 
-def repeated_parameters(model: Description) -> int:
-    """The parameters of the layers' second and later passes, which `bored` counts again."""
-    passes = Counter(map(int, model.pieces.get("order", [])))
-    return sum(
-        group.parameter_count * (passes[int(LAYER_NUMBER.findall(name)[0])] - 1)
-        for group in model.groups if passes and group.part == "layers" for name in group.names
-    )
-
-
 def differences(model: Description, info: JSON) -> Iterator[str]:
     yield from wrong_fields(model.info, info)
-    parameters = model.parameter_count(*TEXT_PARTS) + repeated_parameters(model)
+    parameters = model.parameter_count(*TEXT_PARTS)
     if abs(info["parameters"] - parameters) > model.tolerance.get("parameters", 0):
         yield f"{info['parameters']:,} parameters instead of {parameters:,}"
     expected = expected_pieces(model)

@@ -205,7 +205,7 @@ def check_mtp_files(home: Home) -> None:
     pieces = [sorted(path.name for path in Path(home.lab.data(data), "models/pieces").iterdir())
               for data in ("apart", "whole")]
     check("a pull takes the MTP layer from its own file", pieces[0] and pieces[0] == pieces[1])
-    check("and is then up to date", "up to date" in home.alone("apart", "pull", "fast").stdout)
+    check("and is then up to date", "up to date" in home.alone("apart", "pull", "--all").stdout)
 
 
 def check_memory(home: Home) -> None:
@@ -218,13 +218,12 @@ def check_memory(home: Home) -> None:
     check("an update that outgrows the memory is refused",
           done.returncode and "more memory than" in " ".join(done.stderr.split()))
     check("and the name keeps its meaning", old in home.attempt("bench", "list", "--json").stdout)
-    node.terminate()
-    node.wait()
+    node.stop()
 
 
 def check_plain_text(home: Home) -> None:
     home.hub.publish("maker/base", {"base-Q8_0.gguf": home.gguf(7, "no template")})
-    home.run("desk", "pull", "maker/base")
+    home.run("desk", "pull", "maker/base", "--name", "base")
     home.serve("desk")
     chat = {"model": "base", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}
     reply = output_of(*home.lab.inside("desk", [

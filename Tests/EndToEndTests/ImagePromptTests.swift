@@ -38,6 +38,7 @@ import Testing
     @Test(arguments: ["qwen3vl", "glmocr"])
     func `a template that knows no images gets the tokens around them`(model: String) throws {
         let (source, copy) = (ProcessMesh.visionFolder + model + "/hf/", mesh.clientData + "/bare/")
+        try mesh.importVisionModel(model)
         try #require(unsafe mkdir(copy, 0o700) == 0)
         for name in Files.list(source) where name != "chat_template.jinja" {
             try #require(unsafe symlink(source + name, copy + name) == 0)
@@ -47,10 +48,8 @@ import Testing
             "{% for m in messages %}{{ '<|im_start|>' + m.role + '\\n' + m.content + "
                 + "'<|im_end|>\\n' }}{% endfor %}{{ '<|im_start|>assistant\\n' }}")
         _ = try mesh.run(["model", "import", copy, "--name", "bare", "--data", mesh.clientData])
-        let expected = try ReferenceModels.json("vision/\(model)/reference.json")["cases"]?.array?[
-            0]
-        let limit = expected?["token_limit"]?.integer.map { ["--image-tokens", "\($0)"] } ?? []
-        #expect(try mesh.greedy(question + limit, model: "bare")["promptIds"] == expected?["ids"])
+        let prompts = try ["bare", model].map { try mesh.greedy(question, model: $0)["promptIds"] }
+        #expect(prompts[0] != nil && prompts[0] == prompts[1])
     }
 
     @Test func `text stays text, and no template loses an image or a text`() throws {

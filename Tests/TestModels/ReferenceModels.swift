@@ -36,12 +36,14 @@ public enum ReferenceModels {
     }
 
     /// The sorted, relative paths of the reference models' GGUF files. Those of `architectures`,
-    /// `drafters`, `folded`, `rerankers` and `vision` are separate sets, and are left out.
+    /// `drafters`, `folded`, `rerankers` and `vision` are separate sets, and are left out. So is a
+    /// file that has only an MTP layer.
     public static func ggufFiles() throws -> [String] {
         try FileManager.default.subpathsOfDirectory(atPath: folder + "/")
             .filter { path in
                 let others = ["architectures/", "drafters/", "folded/", "rerankers/", "vision/"]
                 return path.hasSuffix(".gguf") && !others.contains(where: path.hasPrefix)
+                    && !path.contains("/mtp-")
             }.sorted()
     }
 

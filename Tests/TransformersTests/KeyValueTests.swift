@@ -77,7 +77,7 @@ private struct Runner: ~Copyable {
         arguments: SmallShape.allCases.filter {
             ![
                 .deltaNet, .convolutions, .streams, .mamba, .kimiDelta, .compressed,
-                .compressedTwoTerms,
+                .compressedTwoTerms, .sharedEntries, .looped,
             ].contains($0)
         })
     func `goes to another holder as bytes`(

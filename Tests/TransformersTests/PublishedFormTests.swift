@@ -125,9 +125,11 @@ private func message(_ body: @autoclosure () throws -> Any) -> String {
     }
 
     @Test func `of SmolLM gets its pre-tokenizer by its vocabulary`() throws {
-        var builder = gguf("llama", [:])
+        var builder = GGUFBuilder()
+        builder.add("general.architecture", "llama")
         builder.add("general.file_type", 1)
         builder.add("tokenizer.ggml.pre", "default")
+        builder.addFloats("output_norm.weight", [8])
         #expect(try builder.open().metadata["tokenizer.ggml.pre"] == .string("default"))
         builder.add(
             "tokenizer.ggml.tokens", ["<|endoftext|>", "<|im_start|>", "<|im_end|>", "<repo_name>"])

@@ -7,6 +7,7 @@
 //   SHARES_FACTORS   optional: 1 if several passes decode a stretch's scales only once
 //   PASS_ROWS        optional: the rows in each of several passes, if DOT_ROWS would spill
 //   UNPACKS(traits)  optional: whether several rows unpack a format to bytes first
+//   ADDS_FOR_TERNARY optional: defined if a single row of PTQ1_0 uses lanes_ternary.h
 //   SINGLE_ROW_KERNELS
 //                    optional: the function table of another target, which multiplies single rows
 #include "lanes_decoding.h"
@@ -79,6 +80,10 @@ struct pass {
     float *factors;
 };
 
+#ifdef ADDS_FOR_TERNARY
+#include "lanes_ternary.h"
+#endif
+
 /// Returns how many groups a pass unrolls. In Q2_K and Q3_K, that makes the shifts constant, and a
 /// variable shift takes two instructions on x86. In PTQ1_0, each group has a layout of its own.
 INLINE int unrolled_groups(const int format) {
@@ -92,6 +97,12 @@ INLINE int unrolled_groups(const int format) {
 INLINE void rows_by_blocks(
     const int format, const int rows, const int streams, const struct bored_product *p,
     const struct pass *pass) {
+#ifdef ADDS_FOR_TERNARY
+    if (format == BORED_PTQ1_0 && rows == 1) {
+        row_by_ternary_blocks(pass);
+        return;
+    }
+#endif
     const struct bored_format *shape = &bored_formats[format];
     const int ahead = bytes_ahead(format, rows, pass->is_first);
     const int per_block = shape->block_inputs / GROUP;

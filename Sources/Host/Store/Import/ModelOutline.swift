@@ -77,9 +77,15 @@ public final class ModelOutline: Sendable {
         (name, advisedSampling) = (ModelStore.name(of: checkpoint), SamplingDefaults(checkpoint))
     }
 
-    /// The model's parameter count. An output head tied to the embedding counts once.
+    /// The model's parameter count. An output head tied to the embedding counts once, and so do
+    /// layers that run several times.
     public var parameterCount: Int {
-        layouts.flatMap(\.sections).reduce(0) { sum, section in
+        var layouts = layouts
+        if let loop = shape.depthAttention?.loop {
+            let first = 1 + loop.start
+            layouts.removeSubrange(first + loop.count..<first + loop.count * loop.passCount)
+        }
+        return layouts.flatMap(\.sections).reduce(0) { sum, section in
             section.role == .tokenizer ? sum : sum + section.rowCount * section.columnCount
         }
     }

@@ -44,9 +44,10 @@ extension ModelShape {
         /// whose places the layers after the loop take over.
         func streamCount(layerCount: Int) -> Int {
             let counts = 1...Limits.layerCount
-            let loopCounts = loop.map { [$0.start, $0.count, $0.passCount] } ?? []
             // Validation rejects other sizes later.
-            guard ([span, layerCount] + loopCounts).allSatisfy(counts.contains) else { return 1 }
+            guard counts ~= span, counts ~= layerCount, counts ~= loop?.start ?? 1,
+                counts ~= loop?.count ?? 1, counts ~= loop?.passCount ?? 1
+            else { return 1 }
             return max(
                 1, 1 + (layerCount - repeatedCount + span - 1) / span, earlierPass.upperBound)
         }
