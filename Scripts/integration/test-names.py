@@ -151,6 +151,17 @@ def check_downloads(home: Home) -> None:
     check("an update downloads the changed file only", home.hub.sent_bytes < whole / 2)
     check("and equals a fresh pull", old != new == pull("fresh", "maker/ode")[0]["digest"])
     check("also if the pieces' inputs are damaged", new == pull("rotten", "ode")[0]["digest"])
+    resaved = json.loads(first["config.json"]) | {"transformers_version": "9", "eos_token_id": 7}
+    home.hub.publish("maker/ode", first | {
+        last: second[last], "config.json": json.dumps(resaved).encode()})
+    newest = pull("few", "--all")[0]["digest"]
+    check("a new end token downloads no layer", newest != new and home.hub.sent_bytes < whole / 2)
+    check("and equals a fresh pull too", newest == pull("fresher", "maker/ode")[0]["digest"])
+    for path in Path(home.lab.data("fresher"), "models/manifests").glob("*.record"):
+        path.write_bytes(b"rotten")
+    check("a damaged record is reported", "damaged record" in home.alone("fresher", "doctor").stdout)
+    pull("fresher", "maker/ode")
+    check("and a pull repairs it", pull("fresher", "--all", "--dry-run")[0]["upToDate"])
 
 
 def check_revisions(home: Home) -> None:
@@ -195,6 +206,25 @@ def check_settings(home: Home) -> None:
     done = home.alone("settings", "prompt", "Once", "--model", "mute", "--temperature", "5",
                       "--top-p", "1", "--max-tokens", "200", "--alone", "--json")
     check("as many as are allowed are never sampled", min(last_json(done.stdout)["ids"]) >= 48)
+    requests, results = (str(home.lab.directory / name) for name in ("in.jsonl", "out.jsonl"))
+    body = {"model": "mute", "prompt": "Once", "max_tokens": 9, "logit_bias": {"60": -100}}
+    Path(requests).write_text(json.dumps(
+        {"custom_id": "1", "method": "POST", "url": "/v1/completions", "body": body}))
+    home.alone("settings", "batch", requests, "--output", results, "--record", "--alone")
+    pull(3)
+    done = home.alone("settings", "audit", results, requests)
+    check("a record stays right when the suppressed tokens change", done.returncode == 0)
+
+
+def check_encoders(home: Home) -> None:
+    folder = ROOT / ".build/reference-models/vision/glmocr/gguf"
+    files = {path.name: path.read_bytes() for path in folder.iterdir()}
+    for each in (files, {"model.gguf": files["model.gguf"]}):
+        home.hub.publish("maker/eye", each)
+        done = home.alone("eyes", "pull", "maker/eye")
+    check("an update that can't see is refused", done.returncode and "encoder" in done.stderr)
+    done = home.alone("eyes", "pull", "maker/eye", "--text-only")
+    check("unless that is asked for", done.returncode == 0)
 
 
 def check_mtp_files(home: Home) -> None:
@@ -267,6 +297,43 @@ def check_ollama(home: Home) -> None:
     done = home.alone("other", "pull", "tutor")
     check("a list of Ollama's manifests is read", done.returncode == 0)
     check("what is left out is named", "SYSTEM, PARAMETER mirostat" in done.stderr)
+    (folder := store / "manifests/ollama.example/me/Pirate").mkdir(parents=True)
+    for temperature, words in ((1, ("me/pirate:v1", "--name", "mine")), (2, ("--all",))):
+        layers[2] = blob(b'{"temperature": %d}' % temperature, mediaType=layers[2]["mediaType"])
+        (folder / "v1").write_text(json.dumps({"layers": layers}))
+        done = home.alone("other", "pull", *words)
+    check("a renamed model of Ollama's is updated", "Updated mine" in done.stderr)
+
+
+def check_earlier_version(home: Home) -> None:
+    file, export = home.lab.directory / "old.gguf", str(home.lab.directory / "old-export")
+    file.write_bytes(home.gguf(11))
+    home.alone("elsewhere", "model", "import", str(file), "--name", "saga")
+    home.alone("elsewhere", "model", "export", "saga", export)
+    for data in (file.read_bytes(), home.gguf(12)):
+        home.hub.publish("maker/saga", {"saga-Q8_0.gguf": data})
+        home.run("desk", "pull", "maker/saga", "--name", "saga")
+    for words in ((export,), (str(file), "--name", "saga")):
+        done = home.attempt("desk", "model", "import", *words)
+        check("a copy of the earlier version does not take the name back",
+              done.returncode and "already exists" in done.stderr)
+    home.run("desk", "rm", "saga")
+
+
+def check_many_models(home: Home) -> None:
+    """The laptop has a model's manifest but not its head, and the desk's catalog is full."""
+    names = [f"many-{index}" for index in range(10)]
+    for index, name in enumerate(names):
+        (file := home.lab.directory / f"{name}.gguf").write_bytes(home.gguf(20 + index))
+        home.run("desk", "model", "import", str(file), "--name", name)
+    manifests = Path(home.lab.data("desk"), "models/manifests")
+    digest = dict(home.meanings("desk"))[names[0]]
+    for name in names[1:]:
+        home.run("laptop", "prompt", "Hi", "--model", name, "--max-tokens", "1")
+    shutil.copy(manifests / digest, Path(home.lab.data("laptop"), "models/manifests"))
+    done = home.attempt("laptop", "prompt", "Hi", "--model", names[0], "--max-tokens", "1")
+    check("a full catalog makes room for a client's download", done.returncode == 0)
+    home.run("desk", "rm", *names)
 
 
 def main() -> None:
@@ -277,12 +344,15 @@ def main() -> None:
         check_downloads(home)
         check_revisions(home)
         check_settings(home)
+        check_encoders(home)
         check_mtp_files(home)
         check_memory(home)
         check_exports(home)
         check_ollama(home)
         home.join()
         check_plain_text(home)
+        check_earlier_version(home)
+        check_many_models(home)
         for seed in sys.argv[2:] or ["1"]:
             check_names(home, int(seed))
 

@@ -65,11 +65,14 @@ struct SamplingDefaultsTests {
         var builder = DirectoryBuilder()
         let text = """
             {"num_beams": 4, "typical_p": 1.0, "no_repeat_ngram_size": 3, "use_cache": true,
-             "bad_words_ids": [[0, 1]], "begin_suppress_tokens": [], "novel": 7, "max_length": 9}
+             "bad_words_ids": [[0, 1]], "begin_suppress_tokens": [], "novel": 7, "max_length": 9,
+             "temperature": "0.3", "top_p": 7, "top_k": -1}
             """
         builder.others = [("generation_config.json", text)]
         let names = try builder.open().unsupportedSettings
-        #expect(names.sorted() == ["bad_words_ids", "no_repeat_ngram_size", "novel", "num_beams"])
+        #expect(
+            names.sorted().joined(separator: " ")
+                == "bad_words_ids no_repeat_ngram_size novel num_beams temperature top_p")
     }
 
     @Test func `advice that no request could follow is left out`() throws {

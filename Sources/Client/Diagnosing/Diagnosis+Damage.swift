@@ -25,6 +25,11 @@ extension Diagnosis {
             if let mistake = manifest.importFault {
                 fault(digest, "was imported wrongly. " + mistake, manifest.importRemedy)
             }
+            if store.hasDamagedRecord(model) {
+                fault(
+                    digest, "has a damaged record on \(store.diskName), so it gets no updates.",
+                    "Pull it from its repository again, or import its files again.")
+            }
             let lost = store.lostPieces(of: model).map { manifest.pieces[$0].root }
             if manifest.hasPiece(among: unmarked) || log.contains(where: { lost.contains($0.root) })
             {

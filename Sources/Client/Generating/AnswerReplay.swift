@@ -96,6 +96,11 @@ public final class AnswerReplay {
         (own.topP, own.minP) = (own.topP ?? used.topP, own.minP ?? used.minP)
         own.repetitionPenalty = own.repetitionPenalty ?? used.repetitionPenalty
         asked.overrides = own
+        model.traits.advisedSampling.suppressedIDs = used.biases
+            .filter {
+                $0.value == -SamplingSettings.biasMaximum && !request.sampling.biases.contains($0)
+            }
+            .prefix(SamplingDefaults.suppressedIDLimit).map(\.id)
         asked.activations = asked.activations ?? record.precision.activations
         asked.kvCache = asked.kvCache ?? record.precision.cache
         asked.likelihoodCount = nil

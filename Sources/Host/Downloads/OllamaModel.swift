@@ -45,13 +45,24 @@ public struct OllamaModel: Sendable {
         return nil
     }
 
-    /// The manifests with these path components below any registry, whatever their case.
-    private static func paths(to place: [String], under tree: String) -> [String] {
+    /// The names of all of Ollama's models, spelled as `name` is.
+    public static func names(environment: (String) -> String?) -> [String] {
+        let trees = folders(environment).flatMap { [$0 + "/manifests-v2", $0 + "/manifests"] }
+        return trees.flatMap { paths(to: [nil, nil, nil], under: $0) }.map { path in
+            let words = Array(path.lowercased().split(separator: "/").suffix(3))
+            return (words[0] == "library" ? "" : words[0] + "/") + words[1]
+                + (words[2] == "latest" ? "" : ":" + words[2])
+        }
+    }
+
+    /// The manifests with these path components below any registry, whatever their case. Nil
+    /// matches any.
+    private static func paths(to place: [String?], under tree: String) -> [String] {
         // What Ollama has from Hugging Face is found by its hash, and updated from there.
         let registries = Files.list(tree).filter { !ModelName.withoutSite($0 + "/").isEmpty }
         return place.reduce(registries.map { "\(tree)/\($0)" }) { paths, word in
             paths.flatMap { path in
-                Files.list(path).filter { $0.lowercased() == word.lowercased() }.map {
+                Files.list(path).filter { $0.lowercased() == (word ?? $0).lowercased() }.map {
                     path + "/" + $0
                 }
             }

@@ -81,13 +81,16 @@ extension ModelStore {
         if latest.isLater(than: own) { try keep(latest) }
     }
 
+    package func hasDamagedRecord(_ model: StoredModel) -> Bool {
+        let digest = model.manifest.digest
+        return model.record == nil && Files.byteCount("\(manifestsPath)/\(digest).record") != nil
+            && readRecord(of: digest) == nil
+    }
+
     /// Replaces a damaged record by one that any other outranks. Computers that have all lost their
     /// records could otherwise disagree about the name forever.
     package func replaceDamagedRecord(of model: StoredModel) throws(DataError) {
-        let digest = model.manifest.digest
-        guard model.record == nil, Files.byteCount("\(manifestsPath)/\(digest).record") != nil,
-            readRecord(of: digest) == nil
-        else { return }
+        guard hasDamagedRecord(model) else { return }
         var record = record(of: model)
         record.version = 1
         try write(record, "record")

@@ -28,7 +28,11 @@ extension HuggingFaceConfiguration {
     mutating func readGeneration(_ file: JSONValue) throws(CheckpointError) {
         let fields = TrackedFields(file)
         let isSampled = fields["do_sample"]?.bool == true
+        var malformed: [String] = []
         for (field, key, usual) in Self.samplingFields {
+            if fields[field] ?? .null != .null, fields[field]?.number == nil {
+                malformed.append(field)
+            }
             guard let value = fields[field]?.number ?? (isSampled ? usual : nil) else { continue }
             metadata.add(.double(value), for: Checkpoint.samplingPrefix + key)
         }
@@ -49,7 +53,7 @@ extension HuggingFaceConfiguration {
             metadata.add(.integers(ids), for: Checkpoint.suppressedTokensKey)
         }
         unsupportedSettings =
-            (words.contains { $0.count > 1 } ? ["bad_words_ids"] : [])
+            malformed + (words.contains { $0.count > 1 } ? ["bad_words_ids"] : [])
             + fields.unread.filter { name in
                 guard let value = file[name], !Self.harmlessSettings.contains(name) else {
                     return false
@@ -67,7 +71,12 @@ extension Checkpoint {
     /// The generation settings in a model's files that would change responses, and are not applied.
     public var unsupportedSettings: [String] {
         let used = HuggingFaceConfiguration.samplingFields.map { Self.samplingPrefix + $0.key }
-        return unsupportedFields
+        // A top_k of -1 disables it, as 0 does.
+        let outOfRange = HuggingFaceConfiguration.samplingFields.filter { field, key, _ in
+            guard let value = try? metadata.double(Self.samplingPrefix + key) else { return false }
+            return value < (key == "top_k" ? -1 : 0) || field.hasSuffix("_p") && value > 1
+        }
+        return unsupportedFields + outOfRange.map(\.field)
             + metadata.keys.filter { key in
                 key.hasPrefix(Self.samplingPrefix) && !used.contains(key)
                     && ![.integer(0), .double(0)].contains(metadata[key])

@@ -26,7 +26,7 @@ extension TokenizerModel {
         return [
             (keys, "key", "the tokenizer has no such setting"),
             (checkpoint.unknownFields, "config.json field", "not a setting of this architecture"),
-            (checkpoint.unsupportedSettings, "generation setting", "it is not supported"),
+            (checkpoint.unsupportedSettings, "generation setting", "unsupported, or not valid"),
             (tensors, "tensor", "not a part of this architecture"),
         ].filter { !$0.0.isEmpty }.map { "ignoring the \(some($0, $1)): \($2)" }
     }

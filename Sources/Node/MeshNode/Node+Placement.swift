@@ -17,6 +17,7 @@ extension Node {
             hasLargeNeighborhood
             ? NodeSettings.crowdedPlacementGatherTime : NodeSettings.placementGatherTime
         deadlines.placement = min(deadlines.placement, now + gatherTime)
+        askForUnannouncedPieces(at: now)
         offerSources(at: now)
         advanceRequests(at: now)
     }

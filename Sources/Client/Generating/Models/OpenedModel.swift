@@ -17,7 +17,7 @@ public struct OpenedModel: Sendable {
     public let signed: SignedManifest
     public let pieces: [PieceStatus]
     public let text: TextModel
-    let traits: ModelTraits
+    var traits: ModelTraits
     let grammars: ModelGrammars
     /// Whether a chat template may put today's date in the prompt.
     let readsDate: Bool

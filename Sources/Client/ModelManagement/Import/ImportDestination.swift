@@ -1,3 +1,4 @@
+public import Circle
 public import Downloads
 import Glibc
 public import Platform
@@ -57,6 +58,14 @@ public struct DownloadStaging {
 
     public func ollamaModel(named name: String) -> OllamaModel? {
         OllamaModel(name, environment: environment)
+    }
+
+    /// The model in Ollama's store that a stored one was imported from, under whatever name.
+    public func ollamaModel(of source: ModelRecord.Source) -> OllamaModel? {
+        guard source.name.hasPrefix("ollama-") else { return nil }
+        return OllamaModel.names(environment: environment)
+            .first { ModelImporter.sourceName(ofOllamas: $0) == source.name }
+            .flatMap(ollamaModel(named:))
     }
 }
 

@@ -12,7 +12,7 @@ extension ModelImporter {
     public func downloadModel(_ source: String) throws -> ImportedModel {
         var importer = self
         var model = try running { try importer.pull(source) }
-        model.previous = importer.provenance.previous?.record
+        model.previous = importer.provenance.previous?.record ?? model.previous
         return model
     }
 

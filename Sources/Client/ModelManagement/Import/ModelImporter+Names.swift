@@ -67,10 +67,16 @@ extension ModelImporter {
         if options.name == name, provenance.previous == nil { options.name = asked }
     }
 
-    /// Throws if an update can't chat, or needs more memory than the computers that run the stored
-    /// version have. This needs only its headers; its weights are tried once they are stored.
+    /// Throws if an update can't chat or see, or needs more memory than the computers that run the
+    /// stored version have. This needs only its headers; its weights are tried later.
     func requireWorkingUpdate(_ checkpoint: Checkpoint) throws {
         guard let previous = provenance.previous else { return }
+        if previous.manifest.visionIndex != nil, options.includesVision, !checkpoint.includesVision
+        {
+            throw ModelStore.refusal(
+                ofUpdateTo: previous.manifest.name,
+                because: "it has no usable vision encoder, and you did not pass --text-only")
+        }
         try destination.change { directory in
             let store = ModelStore(in: directory)
             try store.requireWorkingChats(in: checkpoint, replacing: previous.manifest)

@@ -45,11 +45,7 @@ extension ModelImporter {
     public func hasUpdate(for model: StoredModel) throws -> Bool? {
         guard let known = model.record?.source else { return nil }
         let staging = try destination.staging()
-        if let own = staging.ollamaModel(named: model.manifest.name).map(source),
-            own.name == known.name
-        {
-            return own.files != known.files
-        }
+        if let own = staging.ollamaModel(of: known) { return source(of: own).files != known.files }
         guard known.isPlain else { return nil }
         do {
             let remote = try staging.user.act { try startDownload(in: staging).find(known.name)[0] }
@@ -61,9 +57,11 @@ extension ModelImporter {
         }
     }
 
+    static func sourceName(ofOllamas name: String) -> String { "ollama-" + hash([name]).short }
+
     private func source(of model: OllamaModel) -> ModelRecord.Source {
         var source = ModelRecord.Source()
-        source.name = "ollama-" + Self.hash([model.name]).short
+        source.name = Self.sourceName(ofOllamas: model.name)
         source.files = fingerprint(model.files.values.map(Files.name).sorted())
         return source
     }

@@ -22,7 +22,7 @@ public struct ImportedModel {
 
     public let manifest: ModelManifest
     public let origin: Origin
-    /// What the name meant before a download that has updated it.
+    /// What the name meant before the import.
     public var previous: ModelRecord?
     /// When the conversion began, or for a streamed model its download.
     public let start: Instant
@@ -76,7 +76,10 @@ public struct ModelImporter {
                 notify(.damaged(pieceCount: count, disk: ModelStore(in: directory).diskName))
             }
         }
-        return try body()
+        let records = try destination.change { ModelStore(in: $0).currentModels().map(\.record) }
+        var model = try body()
+        model.previous = records.compactMap(\.self).first { $0.name == model.manifest.name }
+        return model
     }
 
     /// - Parameter projectorPath: the mmproj file that was downloaded with the model, if any.

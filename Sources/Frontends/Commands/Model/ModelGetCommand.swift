@@ -61,13 +61,15 @@ enum GetCommand: ModelManagingCommand {
         if let record, source.name.contains("/"), source.name.contains("@") || !source.isPlain {
             advise("get the latest revision", source.name(at: nil), as: record.name)
         }
-        let isOllamas = try ollamaModel(name, target) != nil && source.name.hasPrefix("ollama-")
+        if let own = try target.staging().ollamaModel(of: source) {
+            return try pull(own.name, as: record?.name, into: target, settings)
+        }
         let damageCount = store.damage().count
         // A model that is too large for this disk stays spread, and only the hub has news of it.
         let isSpread =
             source.isPlain
             && store.missingByteCount(of: stored?.manifest.pieces ?? []) > store.spareByteCount
-        if isPlain, !isOllamas, !isSpread, let model = try copy(name, settings) {
+        if isPlain, !isSpread, let model = try copy(name, settings) {
             if stored?.hasAllPieces == false || store.damage().count > damageCount {
                 Console.note("(Copied what was missing from your other computers.)")
             }
@@ -84,6 +86,8 @@ enum GetCommand: ModelManagingCommand {
                     Console.note("(Cannot check for an update. \(error))")
                 }
             }
+            // Asking makes the node take stock, in case this computer is about to be turned off.
+            if stored?.hasAllPieces != true { _ = try? settings.fleetListing() }
             Console.line(
                 settings.wantsJSON ? JSONLine(model).text : "\(model.name) is on this computer.")
             return 0

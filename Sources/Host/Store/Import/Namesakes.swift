@@ -18,7 +18,14 @@ struct Namesakes {
     /// - Parameter planned: the new model's manifest, complete except for the piece hashes.
     init(of planned: ModelManifest, from source: any PieceSource, in models: [StoredModel]) {
         self.planned = planned
-        let all = models.filter { $0.manifest.name == planned.name }
+        let named = models.filter { $0.manifest.name == planned.name }
+        // Importing a model that has lost the name would take it back.
+        let all = named.filter { model in
+            named.allSatisfy {
+                $0.manifest.digest != model.supersededBy
+                    || $0.manifest.isVariant(of: model.manifest)
+            }
+        }
         first = all.first
         alike = all.filter { model in
             let other = model.manifest

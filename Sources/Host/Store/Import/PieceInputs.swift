@@ -1,5 +1,6 @@
 import Checkpoints
 import Identity
+import JSON
 import Platform
 import Primitives
 import Tokenizers
@@ -45,13 +46,24 @@ struct PieceInputs: Sendable {
         let keys = checkpoint.metadata.keys.filter { !ignored.contains($0) }.sorted()
         let configurations = fileHashes.filter { name, _ in
             name.hasSuffix("config.json")
-                && !NamePatterns("tokenizer_* generation_*").contains(name)
+                && !NamePatterns("config.json tokenizer_* generation_*").contains(name)
         }
         let shape = Digest.of(builder.encodedShape(includingVision: false) ?? [], for: .chunk)
         return hash(
             ["\(shape) \(checkpoint.storagePolicy == .compatible) \(checkpoint.includesIndexer)"]
                 + keys.map { "\($0) \(checkpoint.metadata[$0]?.text ?? "")" }
-                + configurations.map { "\($0) \($1)" }.sorted())
+                + configurations.map { "\($0) \($1)" }.sorted()
+                + fields(of: (try? checkpoint.json(named: "config.json")) ?? .null))
+    }
+
+    /// The fields of `config.json`, except those that publishers often change and that steer no
+    /// conversion of weights.
+    private static func fields(of json: JSONValue) -> [String] {
+        guard let object = json.object else { return [JSONText.of(json)] }
+        let ignored = NamePatterns("_* *_version use_cache bos_token_id eos_token_id")
+        return object.keys.filter { !ignored.contains($0) }.sorted().flatMap {
+            ["\($0) {"] + fields(of: json[$0] ?? .null) + ["}"]
+        }
     }
 
     private static func hash(_ lines: [String]) -> Digest {
