@@ -7,7 +7,8 @@
 //   SHARES_FACTORS   optional: 1 if several passes decode a stretch's scales only once
 //   PASS_ROWS        optional: the rows in each of several passes, if DOT_ROWS would spill
 //   UNPACKS(traits)  optional: whether several rows unpack a format to bytes first
-//   ADDS_FOR_TERNARY optional: defined if a single row of PTQ1_0 uses lanes_ternary.h
+//   INTRINSIC(name)  optional: the x86 intrinsic of that name, with which a single row of PTQ1_0
+//                    uses lanes_ternary.h
 //   SINGLE_ROW_KERNELS
 //                    optional: the function table of another target, which multiplies single rows
 #include "lanes_decoding.h"
@@ -80,7 +81,7 @@ struct pass {
     float *factors;
 };
 
-#ifdef ADDS_FOR_TERNARY
+#ifdef INTRINSIC
 #include "lanes_ternary.h"
 #endif
 
@@ -97,7 +98,7 @@ INLINE int unrolled_groups(const int format) {
 INLINE void rows_by_blocks(
     const int format, const int rows, const int streams, const struct bored_product *p,
     const struct pass *pass) {
-#ifdef ADDS_FOR_TERNARY
+#ifdef INTRINSIC
     if (format == BORED_PTQ1_0 && rows == 1) {
         row_by_ternary_blocks(pass);
         return;

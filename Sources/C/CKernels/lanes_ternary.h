@@ -1,40 +1,57 @@
-// One row by PTQ1_0 weights, for targets whose multipliers limit the usual decoder. That decoder
-// computes each base-3 digit from its byte, with four products. Here a byte yields its digits in
-// turn, by additions.
+// One row by PTQ1_0 weights, for x86 targets whose multipliers limit the usual decoder. That one
+// computes each base-3 digit from its byte, with four products. Here a byte yields two digits at a
+// time, which two lookups separate.
 
-/// Returns the first base-3 digit of each byte, and moves the next digit into its place. The digit
-/// is the number of carries in adding the byte to itself twice. Bytes have their top bit inverted,
-/// which tripling preserves, so that a signed comparison finds the second carry.
-INLINE lanes_u next_digits(signed_bytes *bytes, lanes_u ones) {
-    lanes_bytes doubled = (lanes_bytes)*bytes + (lanes_bytes)*bytes;
-    // Otherwise the compiler turns the two additions into products.
-    KEEP(doubled);
-    const signed_bytes tripled = (signed_bytes)(doubled + (lanes_bytes)*bytes);
-    // A lookup gives 0 for a byte whose top bit is set.
-    const signed_bytes digits = (signed_bytes)LOOK_UP(ones, *bytes) - (*bytes > tripled);
-    *bytes = tripled;
-    return (lanes_u)digits;
+typedef struct {
+    lanes_pairs low, high;
+} byte_fractions;
+
+/// Moves each byte to the top of 16 bits, where a product drops the digits that have been read.
+INLINE byte_fractions fractions_of(lanes_u bytes) {
+    return (byte_fractions){
+        (lanes_pairs)INTRINSIC(unpacklo_epi8)((lanes_u)0, bytes),
+        (lanes_pairs)INTRINSIC(unpackhi_epi8)((lanes_u)0, bytes)};
+}
+
+/// Takes the leading digit in the given base from each fraction.
+INLINE lanes_u take_digits(byte_fractions *rest, lanes_pairs base) {
+    const lanes_u digits = (lanes_u)INTRINSIC(packus_epi16)(
+        INTRINSIC(mulhi_epu16)(rest->low, base), INTRINSIC(mulhi_epu16)(rest->high, base));
+    *rest = (byte_fractions){rest->low * base, rest->high * base};
+    return digits;
+}
+
+/// Adds the products of quad `n` of a block to those of its group.
+INLINE void add_ternary_quad(
+    lanes_u digits, const int n, const struct bored_input_group *x, lanes_s *products) {
+    products[n / QUADS] += PRODUCTS(digits, splat_quad(x + n / QUADS, n % QUADS));
+    KEEP(products[n / QUADS]);
 }
 
 /// Adds a block to the accumulator of one vector of outputs.
 INLINE lanes_f add_ternary_block(panel_block b, const struct bored_input_group *x, lanes_f sum) {
-    const lanes_f scale = PTQ1_0_scale(b, 0);
-    signed_bytes words[6];
-    lanes_u ones = EACH_BYTE(1);
-    KEEP(ones);
-    UNROLLED for (int g = 0; g < 4; g++) {
-        lanes_s products = 0;
-        UNROLLED for (int t = 0; t < QUADS; t++) {
-            // The quads follow `short_ternary_quad`.
-            const int n = QUADS * g + t, index = n < 20 ? n % 4 : 4 + n % 2;
-            if (n < 4 || n == 20 || n == 21)
-                words[index] = (signed_bytes)(word(b, index) ^ EACH_BYTE(128));
-            const lanes_u digits =
-                n < 30 ? next_digits(&words[index], ones) : short_ternary_quad(b, n);
-            products += PRODUCTS(digits, splat_quad(x + g, t));
-            KEEP(products);
+    static const uint8_t first[16] = {0, 0, 0, 1, 1, 1, 2, 2, 2};
+    static const uint8_t second[16] = {0, 1, 2, 0, 1, 2, 0, 1, 2};
+    lanes_s products[4] = {0};
+    lanes_pairs nine = 9;
+    // Otherwise the compiler replaces each product with a shift and an addition.
+    __asm__("" : "+x"(nine));
+    UNROLLED for (int index = 0; index < 6; index++) {
+        // The quads of a word's five digits are those of `short_ternary_quad`.
+        const int start = index < 4 ? index : 16 + index, step = index < 4 ? 4 : 2;
+        byte_fractions rest = fractions_of(word(b, index));
+        UNROLLED for (int digit = 0; digit < 4; digit += 2) {
+            const lanes_u both = take_digits(&rest, nine);
+            add_ternary_quad(look_up(first, both), start + digit * step, x, products);
+            add_ternary_quad(look_up(second, both), start + (digit + 1) * step, x, products);
         }
-        const lanes_i dots = WIDEN((lanes_i)x[g].minus_all, products);
+        add_ternary_quad(take_digits(&rest, 3), start + 4 * step, x, products);
+    }
+    UNROLLED for (int n = 30; n < 32; n++)
+        add_ternary_quad(short_ternary_quad(b, n), n, x, products);
+    const lanes_f scale = PTQ1_0_scale(b, 0);
+    UNROLLED for (int g = 0; g < 4; g++) {
+        const lanes_i dots = WIDEN((lanes_i)x[g].minus_all, products[g]);
         sum = FMA(float_of((lanes_u)dots), scale * SPLAT(x[g].scale), sum);
     }
     return sum;

@@ -35,7 +35,7 @@
 #define SHARES_FACTORS 1
 #define PASS_ROWS 5
 #define SHORT_SUMS 1
-#define ADDS_FOR_TERNARY
+#define INTRINSIC(name) _mm256_##name
 typedef int16_t lanes_s __attribute__((ext_vector_type(16)));
 #define PRODUCTS(weights, x) ((lanes_s)_mm256_maddubs_epi16((__m256i)(weights), (__m256i)(x)))
 #define WIDEN(sum, products) \

@@ -30,7 +30,7 @@
 #define BYTES_AHEAD 0
 #define FIRST_PASS_AHEAD 2048
 #define SHORT_SUMS 1
-#define ADDS_FOR_TERNARY
+#define INTRINSIC(name) _mm_##name
 typedef int16_t lanes_s __attribute__((ext_vector_type(8)));
 #define PRODUCTS(weights, x) ((lanes_s)_mm_maddubs_epi16((__m128i)(weights), (__m128i)(x)))
 #define WIDEN(sum, products) \
