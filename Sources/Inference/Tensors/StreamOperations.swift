@@ -1,7 +1,8 @@
 import CKernels
 public import Primitives
 
-/// Operations on the residual streams of a model that has several. A token's row holds `streamCount` streams of `width` elements each.
+/// Operations on the residual streams of a model that has several. A token's row holds
+/// `streamCount` streams of `width` elements each.
 extension Kernels {
     /// Writes the mean of each token's streams, summed in order, to `y`.
     public func average(

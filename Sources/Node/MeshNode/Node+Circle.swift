@@ -107,7 +107,6 @@ extension Node {
     mutating func handle(_ event: CircleEvent, at now: Instant) {
         switch event {
         case .memberChanged(let member):
-            askForUnannouncedPieces(at: now)
             describe(member)
             if !member.name.isEmpty { note(ofPeer: .named(member.id, member.name), at: now) }
             neighborsChanged = true
@@ -209,17 +208,6 @@ extension Node {
         for node in recruitment.recruits(asksAll: asksAll) {
             circle.send(.serveModel(request.model), to: node, into: &outgoing)
         }
-    }
-
-    /// Asks the circle to offer the pieces that a client waits for, and that nobody announces. A
-    /// client that has the manifest already starts such a download before it has met any node.
-    mutating func askForUnannouncedPieces(at now: Instant) {
-        guard isTransient else { return }
-        let unannounced = catalog.awaitedPieces.filter {
-            pieceCore.missingChunkCount(of: $0.piece.root) == $0.piece.chunkCount
-                && pieceSources(at: now).count(of: $0.model, pieceIndex: $0.index) == 0
-        }
-        for model in Set(unannounced.map(\.model)).sorted() { askToOffer(model, at: now) }
     }
 
     /// Makes the circle's nodes offer the pieces of a model that they only have on disk, by asking

@@ -17,7 +17,8 @@ extension Node {
             hasLargeNeighborhood
             ? NodeSettings.crowdedPlacementGatherTime : NodeSettings.placementGatherTime
         deadlines.placement = min(deadlines.placement, now + gatherTime)
-        askForUnannouncedPieces(at: now)
+        let waiting = isTransient ? pieceSources(at: now).unoffered(in: catalog, pieceCore) : []
+        for model in waiting { askToOffer(model, at: now) }
         offerSources(at: now)
         advanceRequests(at: now)
     }

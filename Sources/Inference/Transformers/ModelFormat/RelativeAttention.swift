@@ -86,11 +86,12 @@ extension ModelShape {
 extension ShapeReader {
     mutating func readRelativeAttention() throws(CheckpointError) {
         func common(_ keys: String...) throws(CheckpointError) -> Int {
-            var all: Set<Int> = []
-            for key in keys { all.formUnion(try metadata.integers("attention." + key) ?? []) }
-            guard all.count == 1, let value = all.first, (1...1 << 20).contains(value) else {
+            var values: [Int] = []
+            for key in keys { values += try metadata.integers("attention." + key) ?? [] }
+            guard let value = values.min(), value == values.max(), (1...1 << 20).contains(value)
+            else {
                 throw metadata.wrong(
-                    "attention." + keys[0], "one value for all layers", "\(all.sorted())")
+                    "attention." + keys[0], "one value for all layers", "\(Set(values).sorted())")
             }
             return value
         }

@@ -68,6 +68,19 @@ struct PieceSources {
         return idleCount / Double(plannedCount + 1)
     }
 
+    /// The models with a download that has not begun, of a piece that nobody announces. A client
+    /// that already has a manifest starts such a download before it has met any node.
+    func unoffered(in catalog: borrowing ModelCatalog, _ core: borrowing PieceCore) -> [Digest] {
+        var models: [Digest] = []
+        for (model, index, piece) in catalog.awaitedPieces
+        where core.missingChunkCount(of: piece.root) == piece.chunkCount
+            && count(of: model, pieceIndex: index) == 0 && !models.contains(model)
+        {
+            models.append(model)
+        }
+        return models
+    }
+
     /// The number of peers that can supply a model piece, capped at the number that one download
     /// uses.
     func count(of model: Digest, pieceIndex: Int) -> Int {
