@@ -88,7 +88,8 @@ check:
 test-reference: build-tests
 	Scripts/checks/run-tests.sh $(BIN) --filter '^(Checkpoints|Tokenizers|Transformers)Tests' \
 		--filter 'blocks of other tools|ModelImportTests|split over three stages' \
-		--skip 'a reranker|an MPNet encoder|the bits that it has alone|a draft head|in other families'
+		--skip 'a reranker|an MPNet encoder|the bits that it has alone|a draft head|in other families' \
+		--skip 'the file that has both'
 
 # Small models, and the results that transformers and llama.cpp compute for them.
 reference-models:

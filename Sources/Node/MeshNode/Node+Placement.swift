@@ -13,9 +13,7 @@ extension Node {
     /// Reacts to a change in the states of nearby nodes. Downloads and waiting requests react at
     /// once, and layer placement gets a batched update.
     mutating func neighborhoodChanged(at now: Instant) {
-        let gatherTime =
-            hasLargeNeighborhood
-            ? NodeSettings.crowdedPlacementGatherTime : NodeSettings.placementGatherTime
+        let gatherTime = NodeSettings.placementGatherTime(isCrowded: hasLargeNeighborhood)
         deadlines.placement = min(deadlines.placement, now + gatherTime)
         let waiting = isTransient ? pieceSources(at: now).unoffered(in: catalog, pieceCore) : []
         for model in waiting { askToOffer(model, at: now) }

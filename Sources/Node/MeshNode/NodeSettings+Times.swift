@@ -15,7 +15,9 @@ extension NodeSettings {
     static let seedWait = Interval.seconds(5)
     /// How long changes in the states of nearby nodes are batched for layer placement, unless it is
     /// about to choose layers.
-    static let placementGatherTime = Interval.milliseconds(100)
+    static func placementGatherTime(isCrowded: Bool) -> Interval {
+        isCrowded ? .seconds(2) : .milliseconds(100)
+    }
     /// How often a node updates its network coordinate, which predicts latency, from measured
     /// round-trip times.
     static let roundTripSampleInterval = Interval.seconds(2)
@@ -151,7 +153,6 @@ extension NodeSettings {
     /// node then gossips a large or a small change of its load, and updates its placement, only
     /// this often.
     static let crowdedLoadIntervals = (large: Interval.minutes(2), small: Interval.minutes(4))
-    static let crowdedPlacementGatherTime = Interval.seconds(2)
     /// How often a client polls there, and how long it keeps the state of a quiet node.
     static let crowdedClientRefreshInterval = Interval.seconds(10)
     static let crowdedClientStateExpiry = Interval.seconds(60)
