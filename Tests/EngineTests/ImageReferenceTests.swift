@@ -30,7 +30,7 @@ import Transformers
         let cases: [Case]
     }
 
-    /// Treats each run of image tokens as an image. Qwen's have 12 lines if they have 72 tokens.
+    /// Treats each run of image tokens as an image. The tall picture has 72 tokens or 18.
     private func images(of sample: Reference.Case, imageID: Int) -> [PromptImage] {
         var features = FloatBuffer(count: sample.features.count / 4)
         features.write(littleEndian: Array(sample.features))
@@ -41,7 +41,8 @@ import Transformers
             return PromptImage(
                 positions: Array(run),
                 embedding: ImageEmbedding(
-                    columnCount: run.count == 72 ? 6 : 12, width: sample.width, values: values))
+                    columnCount: [72: 6, 18: 3][run.count] ?? 12, width: sample.width,
+                    values: values))
         }
     }
 

@@ -44,7 +44,8 @@ final class OtherComputers {
         guard !isHere else { return }
         try visit { visit, report, store in
             guard let model = report.models(meantBy: name).first?.about, model.name == name,
-                !model.isBuiltIn
+                !model.isBuiltIn,
+                report.others.contains(where: { $0.inventory.copy(of: model.model) != nil })
             else { return }
             if !store.contains(model.model) { borrowed.append(model.model) }
             _ = try visit.findModel(model.model.description)
@@ -98,7 +99,7 @@ extension StoredModel {
 }
 
 extension FleetReport {
-    /// The local node may still list a piece that has just turned out to be damaged.
+    /// The local node may still list what has just been deleted, or has turned out to be damaged.
     fileprivate var others: [FleetSnapshot.Member] {
         snapshot.members.filter { $0.inventory.node != localNode?.id }
     }
