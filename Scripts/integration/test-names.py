@@ -303,6 +303,12 @@ def check_ollama(home: Home) -> None:
         (folder / "v1").write_text(json.dumps({"layers": layers}))
         done = home.alone("other", "pull", *words)
     check("a renamed model of Ollama's is updated", "Updated mine" in done.stderr)
+    files = ROOT / ".build/reference-models/vision/glmocr/gguf"
+    layer = blob((files / "model.gguf").read_bytes(), mediaType=layers[0]["mediaType"])
+    (folder / "eye").write_text(json.dumps({"layers": [layer]}))
+    for options in ((), ("--mmproj", str(files / "mmproj-model.gguf"))):
+        done = home.alone("other", "pull", "me/pirate:eye", *options, "--json")
+    check("--mmproj adds an encoder to such a model", last_json(done.stdout)["acceptsImages"])
 
 
 def check_earlier_version(home: Home) -> None:

@@ -29,7 +29,10 @@ extension ModelImporter {
         return try running {
             try importer.follow()
             try importer.claim(name)
-            if let stored = try importer.unchangedModel(), let done = try completed(stored) {
+            // Ollama's hashes don't cover an mmproj file from elsewhere.
+            if options.projector == nil, let stored = try importer.unchangedModel(),
+                let done = try completed(stored)
+            {
                 return done
             }
             notify(.fromOllama(unusedParts: model.unusedParts))
