@@ -20,9 +20,10 @@ MEMORY, MEMORY_FOR_A_THIRD = "4G", "74M"
 SERVICES = "bored-serve bored-node"
 START = f"sudo systemctl start {SERVICES}"
 ADJUSTMENTS = """
-    # The nodes see no load, so that this machine's other work does not change what they do.
+    # The nodes see no load, so that this machine's other work does not change what they do. They
+    # see no terminals either: each lasts for one command, so a node's sample may or may not hit it.
     cat /proc/stat | sudo install -m 644 /dev/stdin /etc/stat
-    printf '[Service]\\nBindReadOnlyPaths=/etc/stat:/proc/stat\\n' \\
+    printf '[Service]\\nBindReadOnlyPaths=/etc/stat:/proc/stat\\nTemporaryFileSystem=/dev/pts\\n' \\
         | sudo install -D -m 644 /dev/stdin /lib/systemd/system/bored-node.service.d/stat.conf
     # With a terminal of its own, sudo would echo the end of the input.
     echo 'Defaults !use_pty' | sudo tee /etc/sudoers.d/terminal
