@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import Primitives
 import TestProcesses
 import TestServer
 import Testing
@@ -37,6 +38,22 @@ import Testing
             #expect(output.contains(words))
         }
         #expect(try !launch("claude").contains("needs about"))
+    }
+
+    @Test(arguments: ["claude", "codex"])
+    func `the commands of a dry run give an agent the settings of a real one`(agent: String) throws
+    {
+        let (server, address) = try mesh.serve(["--alone", "--data", mesh.clientData])
+        defer { server.stop() }
+        let options = ["--listen", address.description, "--model", "boredling"]
+        let script = #"env | grep -E '^(ANTHROPIC|CLAUDE|API|BORED_KEY)' | sort; echo "$*""#
+        let dry = try mesh.run(["launch", agent, "--dry-run"] + options)
+        let pasted = try TestProcess.shell(
+            "cd \"$0\"; \(agent)() { \(script); }; \(dry.output)", [mesh.clientData])
+        let real = try mesh.launch(agent, script: script, options).output
+        let expected = pasted.output.split(separator: "bored-\(agent).json")
+        #expect(dry.code == 0 && expected.count == 2, "\(pasted.output)")
+        #expect(expected.allSatisfy { real.contains($0) }, "\(real)")
     }
 
     @Test func `no agent starts while the model does not fit`() throws {

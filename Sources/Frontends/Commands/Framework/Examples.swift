@@ -133,7 +133,7 @@ extension CommandSpecification {
         "job run": [.each, .file, .input, .output, .dryRun, .detach],
         "train": [.examples, .output, .steps, .learningRate, .dryRun, .detach],
         "serve": [.listen, .keyFile, .host, .origin, .model],
-        "launch": [.model, .listen],
+        "launch": [.model, .listen, .dryRun],
         "node": [.memory, .disk, .run, .hours, .model, .join, .listen],
         "service set": [.memory, .disk, .run, .hours, .name, .apiListen, .keyFile, .host],
         "presence": [.explain, .json],

@@ -11,7 +11,8 @@ enum LaunchCommand: Command {
         "launch", "start a coding agent with one of your models: \(names)",
         operands: "AGENT [-- ARGUMENTS...]", operandCount: 1...Int.max,
         options: OptionSpecification.joined(
-            [.serverAddress], ServiceOptions.all, [.chatTemplate, .imageTokens]),
+            [.serverAddress], ServiceOptions.all, [.chatTemplate, .imageTokens],
+            [.init(.dryRun, .flag, "print the agent's settings as shell commands, and stop")]),
         notes: [
             "The agent uses the running API server; set BORED_KEY if that needs a key. If there",
             "is none, or with any option but --model and --listen, a server is started for it.",
@@ -30,6 +31,7 @@ enum LaunchCommand: Command {
         guard let agent = CodingAgent(rawValue: word == "claude-code" ? "claude" : word) else {
             throw UsageError("'\(word)' is not a known agent. Choose one of: \(names).")
         }
+        guard !settings.flag(.dryRun) else { return try rehearse(agent, settings) }
         let program = try path(of: agent)
         var server = try LocalServer(settings)
         let own = try needsOwnServer(settings, server) ? TemporaryServer(settings) : nil
@@ -55,6 +57,30 @@ enum LaunchCommand: Command {
         return code
     }
 
+    /// Prints the commands that would start an agent with a running server.
+    private static func rehearse(_ agent: CodingAgent, _ settings: Settings) throws -> Int32 {
+        let server = try LocalServer(settings)
+        guard try !needsOwnServer(settings, server) else {
+            throw UsageError(
+                "--dry-run needs a running server, and takes only --model and --listen. Start one "
+                    + "with bored serve.")
+        }
+        let target = try target(settings.string(.model), on: server, patience: .zero)
+        let file = "bored-\(agent.rawValue).json"
+        let invocation = agent.invocation(
+            target, arguments: Array(settings.operands.dropFirst()), file: file)
+        let variables = invocation.environment.merging(bypassingProxies(for: target.url)) { $1 }
+        for (name, value) in variables.sorted(by: { $0.key < $1.key }) {
+            Console.line("export \(name)=\(shellQuoted(value))")
+        }
+        if let contents = invocation.file {
+            Console.line("printf '%s\\n' \(shellQuoted(contents.text)) > \(file)")
+        }
+        Console.line(
+            ([agent.rawValue] + invocation.arguments).map(shellQuoted).joined(separator: " "))
+        return 0
+    }
+
     /// The variables that keep an agent from sending its prompts to an HTTP proxy.
     private static func bypassingProxies(for url: String) -> [String: String] {
         let authority = url.dropFirst("http://".count)
@@ -66,7 +92,7 @@ enum LaunchCommand: Command {
     }
 
     private static func needsOwnServer(_ settings: Settings, _ server: LocalServer) throws -> Bool {
-        let others = settings.typedNames.subtracting([.model, .listen, .config]).sorted()
+        let others = settings.typedNames.subtracting([.model, .listen, .config, .dryRun]).sorted()
         guard settings.typedNames.contains(.listen) else {
             return !others.isEmpty || settings.flag(.alone) || !server.isRunning
         }
