@@ -237,7 +237,7 @@ test-ollama: program reference-models
 	.build/reference-tools/bin/python -s Scripts/integration/test-ollama.py $(BORED)
 
 # Long sessions of the latest Claude Code, Codex and aider, and Ollama's command. Needs root.
-test-agents: program
+test-agents: program reference-models
 	@Scripts/setup/agents.sh
 	@Scripts/setup/ollama.sh
 	Scripts/integration/test-agents.py $(BORED)

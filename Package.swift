@@ -367,7 +367,7 @@ let package = Package(
                 "Store", "Statements", "Tasks", "Workloads", "Sandbox", "Images", "ImageDecoding",
                 "Tables", "Pairing",
             ]),
-        program("bored-tidy", ["Commands", "Store"]),
+        program("bored-tidy", ["Commands", "Gateway", "Store"]),
         // The example package's program, built here too so that the tests can run it.
         .executableTarget(
             name: "bored-example", dependencies: ["BoredInference", "BoredClient"],
@@ -477,7 +477,7 @@ let package = Package(
             "Gateway",
             [
                 "Primitives", "Identity", "JSON", "Templates", "Tokenizers", "Grammars",
-                "Transformers", "Images", "Chats", "Gateway", "TestModels",
+                "Transformers", "Images", "Chats", "Gateway", "TestModels", "TestVectors",
             ]),
         tests("HTTP", ["Primitives", "Mailboxes", "HTTP"]),
         tests(

@@ -22,7 +22,11 @@ def tokens(reader: Reader, limit: int) -> list[int]:
 def sampling(reader: Reader) -> object:
     seed, top_k = reader.u64(), reader.varint(1 << 20)
     numbers = [number(reader) for _ in range(6)]
-    return seed, top_k, numbers, reader.list(1024, lambda item: (item.varint(), number(item)))
+    biases = reader.list(1024, lambda item: (item.varint(), number(item)))
+    if not reader.left():
+        return seed, top_k, numbers, biases
+    counts = [reader.varint(POSITIONS) for _ in range(2)]
+    return seed, top_k, numbers, biases, counts, [number(reader) for _ in range(2)]
 
 
 def part(reader: Reader, depth: int = 1) -> object:
@@ -46,6 +50,8 @@ def part(reader: Reader, depth: int = 1) -> object:
         case 9:
             least, end = reader.varint(POSITIONS), reader.varint(POSITIONS)
             return "repetition", least, end - 1 if end else None, part(reader, depth + 1)
+        case 10:
+            return "pattern", reader.blob(CONSTRAINT_BYTES)
     raise WireError(f"a grammar's part of kind {kind}")
 
 
@@ -91,6 +97,8 @@ def main() -> None:
     with checklist("orders.json") as vectors:
         settings = 7, 200, [0.5, 0.75, 0.125, 1.25, 0.25, -1], [(300, -100)]
         vectors.verifies("sampling", sampling, settings)
+        vectors.verifies("samplingWithExtras", sampling, (*settings, [64, 300], [0.5, 0.125]))
+        vectors.verifies("pattern", constraints, ([], ("pattern", rb"[a-z]+\d")))
         schema = b'{"type":"object","properties":{"n":{"maximum":1.5}}}'
         parts = [
             ("up to", b"<call>"),

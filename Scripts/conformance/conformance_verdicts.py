@@ -99,6 +99,9 @@ def task(record: dict[str, Any], node: dict[str, Any]) -> bytes:
     sampling += struct.pack("<6f", *(record[name] for name in NUMBERS))
     sampling += varint(len(record["logit_bias"]))
     sampling += b"".join(varint(id) + struct.pack("<f", bias) for id, bias in record["logit_bias"])
+    if record["format"] == "bored-record-2":
+        sampling += varint(record["penalty_window"]) + varint(record["min_tokens"])
+        sampling += struct.pack("<2f", record["xtc_probability"], record["xtc_threshold"])
     stops = record["stop_strings"] if node["has_stop_strings"] else []
     rules = varint(len(stops)) + b"".join(blob(stop.encode()) for stop in stops)
     rules = rules + b64decode(record["grammar"]) if stops or record["grammar"] else b""

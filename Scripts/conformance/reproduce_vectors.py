@@ -25,7 +25,7 @@ WRITERS = {
     )
 }  # fmt: skip
 # These print their file instead.
-PRINTERS = ["sampling", "tokenizer"]
+PRINTERS = ["sampling", "sampling_extras", "tokenizer"]
 
 
 def run(script: Path) -> bytes:

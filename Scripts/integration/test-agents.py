@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Leads the real Claude Code, Codex, aider and ollama through sessions with a scripted model.
 
-`make test-agents` installs them. This needs root, because they get a network namespace that has
+The sessions with follow-up messages use published chat templates, and each one's own syntax.
+`make test-agents` installs all that. This needs root, because they get a network namespace that has
 only loopback, besides a temporary home directory and a clean environment. The logs and the agents'
 transcripts are kept in .build/agent-logs.
 """
@@ -12,7 +13,8 @@ import json
 import shutil
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -36,6 +38,52 @@ until [ -e $page ]; do sleep 0.1; done
 cat $page
 """
 TEN_TOKENS = " one two six ten the old new and low\n"
+TEMPLATES = ROOT / ".build/reference-tools/llama.cpp/models/templates"
+FOLLOW_UP_COUNT, TYPING_SECONDS = 5, 5
+
+
+class Family(NamedTuple):
+    """A published chat template, and how its models reason, call a tool and respond."""
+
+    file: str
+    reasoning: str
+    call: str
+    response: str = "TEXT"
+
+    @property
+    def template(self) -> str:
+        source = (TEMPLATES / f"{self.file}.jinja").read_text()
+        # Qwen 3.6's template is that of Qwen 3.5 with a switch in this condition.
+        condition = "loop.index0 > ns.last_query_index"
+        switched = source.replace(condition, f"preserve_thinking is true or {condition}")
+        return switched if self is FAMILIES["qwen-3.6"] else source
+
+    def script(self, tool: str, argument: str) -> dict[str, str]:
+        reasoning = self.reasoning.replace("TEXT", "The next page comes first, and then the rest.")
+        call = self.call.replace("TOOL", tool).replace("KEY", argument).replace("TEXT", "sh step.sh")
+        return {"cue-finish": reasoning + self.response.replace("TEXT", DONE), "": reasoning + call}
+
+
+QWEN = (
+    "Qwen3.5-4B", "<think>\nTEXT\n</think>\n\n",
+    "<tool_call>\n<function=TOOL>\n<parameter=KEY>\nTEXT\n</parameter>\n</function>\n</tool_call>")
+FAMILIES = {
+    "qwen-3.6": Family(*QWEN),
+    "qwen-3.5": Family(*QWEN),
+    "glm-4.7": Family(
+        "GLM-4.7-Flash", "<think>TEXT</think>",
+        "<tool_call>TOOL<arg_key>KEY</arg_key><arg_value>TEXT</arg_value></tool_call>"),
+    "glm-4.6": Family(
+        "GLM-4.6", "<think>TEXT</think>\n",
+        "<tool_call>TOOL\n<arg_key>KEY</arg_key>\n<arg_value>TEXT</arg_value>\n</tool_call>"),
+    "gemma-4": Family(
+        "google-gemma-4-31B-it", "<|channel>thought\nTEXT\n<channel|>",
+        '<|tool_call>call:TOOL{KEY:<|"|>TEXT<|"|>}<tool_call|>'),
+    "gpt-oss": Family(
+        "openai-gpt-oss-120b", "<|channel|>analysis<|message|>TEXT<|end|><|start|>assistant",
+        '<|channel|>commentary to=functions.TOOL <|constrain|>json<|message|>{"KEY": "TEXT"}',
+        "<|channel|>final<|message|>TEXT"),
+}  # fmt: skip
 
 
 class Turn(NamedTuple):
@@ -71,8 +119,10 @@ class Desk:
     def spawn(self, name: str, *arguments: str) -> Process:
         return self.lab.spawn("desk", name, [*self.prefix, self.lab.bored, *arguments])
 
-    def serve(self, script: dict[str, str], context_length: int) -> None:
-        scripted_model.write(self.home / MODEL, script, context_length)
+    def serve(
+        self, script: dict[str, str], context_length: int, template: str | None = None
+    ) -> None:
+        scripted_model.write(self.home / MODEL, script, context_length, template)
         self.run(self.lab.bored, "model", "import", self.home / MODEL, "--name", MODEL)
         self.start()
 
@@ -108,6 +158,26 @@ class Desk:
         expect(not agent.returncode and DONE in log and count == self.call_count,
                f"exit code {agent.returncode} after {count} calls: {log[-1000:]}")
 
+    def converse(self, first: list[str], later: list[str]) -> None:
+        """Gives an agent a task of two long steps, and then several more, with pauses for typing."""
+        (self.project / "step.sh").write_text(STEP)
+        for task in range(1 + FOLLOW_UP_COUNT):
+            for number, cue in ((2 * task + 1, ""), (2 * task + 2, "cue-finish")):
+                (self.project / f"page{number}").write_text(f"Page {number}\n{TEN_TOKENS * 200}{cue}\n")
+            arguments = [*(later if task else first), f"Read pages {2 * task + 1} and on."]
+            log = self.run(self.lab.bored, "launch", self.client, "--", *arguments)
+            count = (self.project / "calls").stat().st_size if DONE in log else 0
+            expect(count == 2 * task + 2, f"{count} calls after task {task}: {log[-1000:]}")
+            time.sleep(TYPING_SECONDS)
+
+    def judge_follow_ups(self, turns: list[Turn]) -> str:
+        """Checks how much of each follow-up's prompt was cached. A task has three turns."""
+        expect(len(turns) == 3 * (1 + FOLLOW_UP_COUNT), f"unexpected turns: {turns}")
+        share = min(turn.cached / turn.total for turn in turns[3::3])
+        expect(share >= 0.9, f"a follow-up found {share:.1%} of its prompt cached: {turns}")
+        expect("ignored" not in self.lab.log("serve1"), self.lab.log("serve1"))
+        return f"follow-ups of up to {turns[-3].total} tokens, at least {share:.1%} cached"
+
     def transcript(self, pattern: str) -> Iterator[JSON]:
         path = next(self.home.glob(pattern))
         shutil.copy(path, self.lab.directory / "transcript.log")
@@ -127,6 +197,49 @@ class Desk:
                 f"{compactions} compacted, the others at least {share:.1%} cached")
 
 
+def claude_turns(desk: Desk) -> list[Turn]:
+    turns: dict[str, Turn] = {}
+    is_compacted = False
+    for line in desk.transcript(".claude/projects/*/*.jsonl"):
+        is_compacted |= line.get("subtype") == "compact_boundary"
+        if usage := line.get("message", {}).get("usage"):
+            cached = usage["cache_read_input_tokens"]
+            turn = Turn(usage["input_tokens"] + cached, cached, is_compacted)
+            turns.setdefault(line["message"]["id"], turn)
+            is_compacted = False
+    return list(turns.values())
+
+
+def codex_turns(desk: Desk) -> list[Turn]:
+    turns: list[Turn] = []
+    is_compacted = False
+    for line in desk.transcript(".codex/sessions/**/*.jsonl"):
+        if line["type"] == "compacted":
+            # The request for the summary has no tools, so its prompt starts differently.
+            turns.pop()
+            is_compacted = True
+        usage = (line["payload"].get("info") or {}).get("last_token_usage")
+        # A count is sometimes recorded twice.
+        if usage and usage["input_tokens"] not in (0, turns and turns[-1].total):
+            turns.append(Turn(usage["input_tokens"], usage["cached_input_tokens"], is_compacted))
+            is_compacted = False
+    return turns
+
+
+def claude_follow_ups(family: Family, desk: Desk) -> str:
+    desk.serve(family.script("Bash", "command"), 128_000, family.template)
+    options = ["--allowedTools", "Bash", "--print"]
+    desk.converse(options, ["--continue", *options])
+    return desk.judge_follow_ups(claude_turns(desk))
+
+
+def codex_follow_ups(family: Family, desk: Desk) -> str:
+    desk.serve(family.script("exec_command", "cmd"), 128_000, family.template)
+    options = ["exec", "--skip-git-repo-check", "--sandbox", "workspace-write"]
+    desk.converse(options, [*options, "resume", "--last"])
+    return desk.judge_follow_ups(codex_turns(desk))
+
+
 def claude(desk: Desk) -> str:
     notebook = desk.project / "notes.ipynb"
     notebook.write_text(json.dumps({"nbformat": 4, "nbformat_minor": 5, "metadata": {}, "cells": [
@@ -142,16 +255,7 @@ def claude(desk: Desk) -> str:
         "": step,
     }, 64_000)
     desk.work(25_000, "--print", "Read every page.", "--allowedTools", "Bash,NotebookEdit")
-    turns: dict[str, Turn] = {}
-    is_compacted = False
-    for line in desk.transcript(".claude/projects/*/*.jsonl"):
-        is_compacted |= line.get("subtype") == "compact_boundary"
-        if usage := line.get("message", {}).get("usage"):
-            cached = usage["cache_read_input_tokens"]
-            turn = Turn(usage["input_tokens"] + cached, cached, is_compacted)
-            turns.setdefault(line["message"]["id"], turn)
-            is_compacted = False
-    verdict = desk.judge(list(turns.values()))
+    verdict = desk.judge(claude_turns(desk))
     expect("Edited" in notebook.read_text(), "the deferred tool did not run")
     return verdict
 
@@ -166,19 +270,7 @@ def codex(desk: Desk) -> str:
     }, 32_000)
     desk.work(
         22_000, "exec", "--skip-git-repo-check", "--sandbox", "workspace-write", "Read every page.")
-    turns: list[Turn] = []
-    is_compacted = False
-    for line in desk.transcript(".codex/sessions/**/*.jsonl"):
-        if line["type"] == "compacted":
-            # The request for the summary has no tools, so its prompt starts differently.
-            turns.pop()
-            is_compacted = True
-        usage = (line["payload"].get("info") or {}).get("last_token_usage")
-        # A count is sometimes recorded twice.
-        if usage and usage["input_tokens"] not in (0, turns and turns[-1].total):
-            turns.append(Turn(usage["input_tokens"], usage["cached_input_tokens"], is_compacted))
-            is_compacted = False
-    verdict = desk.judge(turns)
+    verdict = desk.judge(codex_turns(desk))
     expect((desk.project / "patched").exists(), "apply_patch did not run")
     expect("metadata" not in desk.lab.log("agent"), "Codex does not know the model")
     return verdict
@@ -217,7 +309,11 @@ def ollama(desk: Desk) -> str:
 
 
 def main() -> None:
-    sessions = {session.__name__: session for session in (claude, codex, aider, ollama)}
+    sessions: dict[str, Callable[[Desk], str]] = {
+        session.__name__: session for session in (claude, codex, aider, ollama)}
+    for name, family in FAMILIES.items():
+        sessions[f"claude.{name}"] = partial(claude_follow_ups, family)
+        sessions[f"codex.{name}"] = partial(codex_follow_ups, family)
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("bored", type=Path)
     parser.add_argument("clients", nargs="*", default=list(sessions), help=", ".join(sessions))
@@ -226,17 +322,18 @@ def main() -> None:
     if not 10 <= options.calls <= 100 or set(options.clients) - set(sessions):
         parser.error(f"choose 10 to 100 calls, and among {', '.join(sessions)}")
     with isolated("git", skip_code=77):
-        require(*(str(TOOLS[client == "ollama"] / client) for client in options.clients))
+        clients = {name: name.split(".")[0] for name in options.clients}
+        require(*(str(TOOLS[client == "ollama"] / client) for client in clients.values()))
         failed = []
-        for client in options.clients:
-            with Lab(options.bored, ROOT / ".build/agent-logs" / client) as lab:
+        for name, client in clients.items():
+            with Lab(options.bored, ROOT / ".build/agent-logs" / name) as lab:
                 try:
                     desk = Desk(lab, client, options.calls)
-                    verdict = sessions[client](desk)
-                    print(f"{client}: {verdict} ({desk.run(client, '--version').splitlines()[-1]})")
+                    verdict = sessions[name](desk)
+                    print(f"{name}: {verdict} ({desk.run(client, '--version').splitlines()[-1]})")
                 except Failure as error:
-                    print(f"{client}: FAILED: {error}")
-                    failed.append(client)
+                    print(f"{name}: FAILED: {error}")
+                    failed.append(name)
         expect(not failed, ", ".join(failed))
 
 

@@ -48,6 +48,9 @@ BODIES: dict[str, JSON] = {
         "type": "json_schema", "json_schema": {"name": "s", "schema": SCHEMA}}},
     "tools": {"tool_choice": "required", "max_tokens": 80, "tools": [
         {"type": "function", "function": {"name": "weather", "parameters": SCHEMA}}]},
+    "extras": {"temperature": 1.1, "repeat_penalty": 2, "repeat_last_n": 8, "min_tokens": 30,
+               "xtc_probability": 0.5, "xtc_threshold": 0.01, "stop": " ", "stop_token_ids": [50]},
+    "pattern": {"guided_regex": "[A-Z][a-z ]{5,20}[.!]", "ignore_eos": True},
     "choices": {"n": 2, "temperature": 1.2, "frequency_penalty": 0.3, "stop": "e "},
 }
 OTHER_REQUESTS: list[JSON] = [
@@ -171,6 +174,7 @@ def requests_of_each_api() -> list[tuple[str, JSON]]:
         ("/v1/completions", {"prompt": ["A mesh is", "A car"], "max_tokens": 20, "n": 2,
                              "echo": True, "logprobs": 1, "stop": "."}),
         ("/v1/completions", {"prompt": [40, 50, 60], "max_tokens": 5, "echo": True}),
+        ("/completion", {"prompt": "A car, a car, a", "n_predict": 30, "dry_multiplier": 2}),
         ("/v1/responses", {"input": "What is a mesh?", "max_output_tokens": 20}),
         ("/v1/messages", {"messages": CHAT, "max_tokens": 20}),
         ("/api/chat", {"messages": CHAT, **short}),

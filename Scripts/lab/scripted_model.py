@@ -62,7 +62,9 @@ def write_weights(path: Path, token_count: int, successors: dict[int, int]) -> N
     path.write_bytes(struct.pack("<Q", len(header)) + header + b"".join(tensors.values()))
 
 
-def write(directory: Path, script: dict[str, str], context_length: int) -> None:
+def write(
+    directory: Path, script: dict[str, str], context_length: int, template: str | None = None
+) -> None:
     """`script` has up to 16 responses by their cues. The first cue that occurs wins."""
     words = vocabulary()
     cues = {cue: f"<|cue{index}|>" for index, cue in enumerate(script)}
@@ -71,6 +73,7 @@ def write(directory: Path, script: dict[str, str], context_length: int) -> None:
     tokens = dict.fromkeys([*spelled(bytes(range(256))), *words, *responses, *special])
     ids = {token: index for index, token in enumerate(tokens)}
     templates = json.loads((ROOT / "Tests/Vectors/chat-templates.json").read_text())["templates"]
+    template = template or templates["qwen2.5-like"]
     choice = CHOICE.replace("CUES", json.dumps(list(cues.items())))
     level = {"type": "ByteLevel", "add_prefix_space": False}
     files = {
@@ -84,7 +87,7 @@ def write(directory: Path, script: dict[str, str], context_length: int) -> None:
             "added_tokens": [{"id": ids[one], "content": one, "special": True} for one in special],
             "model": {"type": "BPE", "vocab": ids, "merges": [
                 [word[:-1], word[-1]] for word in words if len(word) > 1]}},
-        "tokenizer_config": {"eos_token": END, "chat_template": templates["qwen2.5-like"] + choice},
+        "tokenizer_config": {"eos_token": END, "chat_template": template + choice},
     }
     directory.mkdir()
     for name, content in files.items():

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 import Platform
 import Primitives
@@ -81,6 +82,48 @@ import Testing
             let cached = usage?["prompt_tokens_details"]?["cached_tokens"]?.integer ?? 0
             #expect(total > 64 && (turn == 0 || total - cached < 40), "\(cached) of \(total)")
         }
+    }
+
+    /// The template drops the reasoning before the last user message, and has no switch for that.
+    @Test func `a rewritten history is read ahead, before its follow-up message arrives`() throws {
+        let source = """
+            {% set ns = namespace(last=0) %}{% for m in messages if m.role == 'user' %}\
+            {% set ns.last = ns.last + 1 %}{% endfor %}{% for m in messages %}[{{ m.role }}]\
+            {% if ns.last == 1 %}{{ m.reasoning_content }}{% endif %}{{ m.content }}{% endfor %}\
+            [assistant]{# tools <tool_call>{"arguments": 1} #}
+            """
+        try mesh.start(0, ["--layers", "3"])
+        let first = try mesh.address(0)
+        try mesh.start(1, peer: first, ["--layers", "3"])
+        let (server, address) = try mesh.serve([
+            "--peer", first.description, "--swarm", mesh.swarm, "--data", mesh.clientData,
+            "--wait", "60", "--chat-template", "boredling=" + (try write(source, as: "jinja")),
+        ])
+        defer { server.stop() }
+        var messages = """
+            {"role":"user","content":"Count."},{"role":"assistant","reasoning_content":"Easy.",\
+            "tool_calls":[{"id":"a","function":{"name":"count","arguments":"{}"}}]},\
+            {"role":"tool","tool_call_id":"a","content":"\(String(repeating: "A box. ", count: 60))"}
+            """
+        func ask() throws -> JSONValue {
+            let tools = #"[{"type":"function","function":{"name":"count"}}]"#
+            let body =
+                #"{"model":"boredling","max_tokens":2,"tools":\#(tools),"messages":[\#(messages)]}"#
+            return try post("/v1/chat/completions", body, at: address)
+        }
+        let reply = try ask()
+        let message = try #require(reply["choices"]?.array?.first?["message"])
+        let count = try #require(reply["usage"]?["prompt_tokens"]?.integer)
+        for index in 0...1 {
+            try eventually(showing: mesh.logs) {
+                let counters = try mesh.run(["counters", "--json", "--data", mesh.data(index)])
+                return counters.field("rowsRun").flatMap { Int($0) } ?? 0 > count * 19 / 10
+            }
+        }
+        messages += #",\#(message.text),{"role":"user","content":"Again."}"#
+        let usage = try #require(ask()["usage"])
+        let cached = usage["prompt_tokens_details"]?["cached_tokens"]?.integer ?? 0
+        #expect(cached > count * 8 / 10, "\(usage.text)")
     }
 
     /// boredling needs 3 KiB for each token.

@@ -176,6 +176,57 @@ import Testing
         #expect(try results("out.outdated").map { $0.contains("\"r2\"") } == [true])
     }
 
+    @Test func `a file that a tool has rewritten keeps its results`() throws {
+        func run(_ bodies: [String]) throws -> [String] {
+            let lines = bodies.enumerated().map {
+                #"{"custom_id":"r\#($0)","method":"POST","url":"/v1/chat/completions","body":{\#($1)}}"#
+            }
+            let run = try mesh.run(batch(write(lines.joined(separator: "\n"), to: "in"), "out"))
+            #expect(run.code == 0, "\(run.output)")
+            return try String(decoding: FileBytes.read(folder + "/out"), as: UTF8.self)
+                .split(separator: "\n").map(String.init).sorted()
+        }
+        let start = #""model":"boredling","max_tokens":4,"temperature":1.0,"messages":"#
+        let usual = start + #"[{"role":"user","content":"é"}]"#
+        func schema(_ members: String) -> String {
+            usual + #","guided_json":{"properties":{\#(members)}}"#
+        }
+        let before = try run([usual, usual, usual, schema(#""a":{},"b":{}"#)])
+        let after = try run([
+            usual.replacing(",", with: " , "),
+            usual.replacing("1.0", with: "1").replacing("é", with: #"\u00e9"#),
+            #""stop":null,"messages":[{"content":"é","role":"user"}],"temperature":1,"#
+                + #""max_tokens":4,"model":"boredling""#, schema(#""b":{},"a":{}"#),
+        ])
+        #expect(after.count == 4 && Set(after).intersection(before).count == 3)
+        #expect(try results("out.outdated").map { $0.contains("\"r3\"") } == [true])
+    }
+
+    @Test func `results that are stored under the text of their lines are kept`() throws {
+        let lines = Array(Self.questions.prefix(2))
+        let input = try write(lines.joined(separator: "\n"), to: "in")
+        try #require(try mesh.run(batch(input, "out")).code == 0)
+        // Older releases took both IDs from the line, as the completion's still is.
+        let edit = #"sed -Ei 's/batch_req_\w+(.*chatcmpl-)(\w+)/batch_req_\2\1\2/' "$0""#
+        try #require(TestProcess.shell(edit, [folder + "/out"]).code == 0)
+        let before = try results("out")
+        let run = try mesh.run(batch(input, "out"))
+        #expect(run.code == 0 && run.output.contains("2 done before"), "\(run.output)")
+        #expect(try results("out") == before)
+    }
+
+    @Test func `the first pass names the fields that are ignored`() throws {
+        let lines = Self.questions.prefix(2).map {
+            $0.replacing("max_tokens", with: "max_token").replacing(
+                #""url""#, with: #""seed":1,"url""#)
+        }
+        let run = try mesh.run(
+            batch(write(lines.joined(separator: "\n"), to: "in"), "out", ["--dry-run"]))
+        let output = run.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        #expect(run.code == 0 && output.contains("seed outside body is ignored in 2 requests"))
+        #expect(output.contains("max_token is ignored in 2") && output.contains("mean max_tokens?"))
+    }
+
     @Test(.slow, arguments: UInt64(1)...3)
     func `after any change, a resumed run equals a fresh one or refuses`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)

@@ -187,5 +187,21 @@ import Transformers
             seed: 7)
         #expect(try SamplingSettings(decoding: bytes) == settings && settings.encoded == bytes)
         #expect(throws: (any Error).self) { try SamplingSettings(decoding: bytes + [0]) }
+        var more = settings
+        (more.extras.penaltyWindow, more.extras.minimumTokenCount) = (64, 300)
+        more.extras.xtc = .init(probability: 0.5, threshold: 0.125)
+        let longer = try ByteVectors("orders.json")["samplingWithExtras"]
+        #expect(try SamplingSettings(decoding: longer) == more && more.encoded == longer)
+    }
+
+    @Test func `reads a regular expression of another implementation`() throws {
+        let bytes = try ByteVectors("orders.json")["pattern"]
+        let grammar = try Grammar(pattern: #"[a-z]+\d"#)
+        #expect(Constraints.encode(stopStrings: [], grammar: grammar) == bytes)
+        let tokens = ["ab", "1", "\"", "b2"].map { Array($0.utf8) }
+        var compiler = ConstraintCompiler(GrammarVocabulary(tokens: tokens, endIDs: []))
+        var matcher = try #require(compiler.compile(bytes).matcher)
+        #expect([1, 2, 0, 3, 0].map { matcher.accept($0) } == [false, false, true, true, false])
+        #expect(matcher.isComplete)
     }
 }

@@ -91,7 +91,8 @@ struct AccessCase: Sendable {
             access.verdict
                 == .preflight(headers: [
                     "Access-Control-Allow-Origin": origin,
-                    "Access-Control-Expose-Headers": "Retry-After", "Vary": "Origin",
+                    "Access-Control-Expose-Headers": "Retry-After, X-Ignored-Fields",
+                    "Vary": "Origin",
                     "Access-Control-Allow-Methods": "POST",
                     "Access-Control-Allow-Headers": "authorization,content-type",
                     "Access-Control-Allow-Private-Network": "true", "Access-Control-Max-Age": "600",

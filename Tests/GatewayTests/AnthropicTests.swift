@@ -146,11 +146,12 @@ import Transformers
     @Test func `tokens are counted for the same request`() throws {
         let call = call(
             #"{"messages":[{"role":"user","content":"x"}]}"#, at: "/v1/messages/count_tokens")
-        guard case .countTokens(let request, let reply) = try Gateway.action(for: call.call) else {
+        guard case .tokenize(let request, _, let reply) = try Gateway.action(for: call.call) else {
             throw TestFailure(text: "no tokens are counted")
         }
         #expect(request.prompts.count == 1)
-        #expect(reply(12).text == #"{"input_tokens":12}"#)
+        let tokens = Tokenization(ids: Array(0..<12), text: nil, contextLength: 99) { _ in [] }
+        #expect(try reply(tokens).text == #"{"input_tokens":12}"#)
     }
 
     @Test(arguments: [

@@ -7,7 +7,7 @@ import Testing
 /// Tests how the images in each API's requests reach the chat template.
 @Suite struct ImageRequestTests {
     /// A PNG file of one pixel, whose base64 has a plus sign, a slash and padding.
-    private static let png =
+    static let png =
         "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAA"
         + "CklEQVR4nGPYBwAAwAC/+MJJqwAAAABJRU5ErkJggg=="
     private static let chatPart =

@@ -132,16 +132,16 @@ import Transformers
 
     @Test(arguments: [
         (#","temperature":"hot""#, "temperature"), (#","n":0"#, "n"), (#","audio":{}"#, "audio"),
-        (#","modalities":["text","audio"]"#, "modalities"), (#","functions":[]"#, "functions"),
+        (#","modalities":["text","audio"]"#, "modalities"), (#","functions":[{}]"#, "functions"),
         (#","top_logprobs":3"#, "top_logprobs"), (#","logit_bias":{"a":1}"#, "logit_bias"),
         (#","response_format":{"type":"xml"}"#, "response_format.type"),
         (#","tool_choice":"required""#, "tool_choice"), (#","stop":[1]"#, "stop"),
         (#","tools":[{"type":"custom","custom":{"name":"a"}}]"#, "tools[0].type"),
-        (#","ignore_eos":true"#, "ignore_eos"), (#","min_tokens":5"#, "min_tokens"),
-        (#","stop_token_ids":[1]"#, "stop_token_ids"),
-        (#","dry_multiplier":0.8"#, "dry_multiplier"),
+        (#","ignore_eos":"yes""#, "ignore_eos"), (#","min_tokens":-5"#, "min_tokens"),
+        (#","stop_token_ids":[-1]"#, "stop_token_ids"),
+        (#","dry_multiplier":-0.8"#, "dry_multiplier"),
         (#","chat_template":"{{ x }}""#, "chat_template"),
-        (#","xtc_probability":1"#, "xtc_probability"),
+        (#","xtc_probability":2"#, "xtc_probability"),
         (#","continue_final_message":true"#, "continue_final_message"),
     ])
     func aFieldThatCannotBeDoneIsNamed(_ others: String, _ name: String) throws {

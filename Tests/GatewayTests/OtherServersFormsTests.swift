@@ -33,9 +33,9 @@ import Testing
 
     @Test(arguments: paths) func `is refused by name where it is not`(path: String) throws {
         for (field, name) in [
-            (#""guided_choice":["yes","no"]"#, "guided_choice"),
-            (#""guided_regex":"a+""#, "guided_regex"), (#""grammar":"root ::= \"a\"""#, "grammar"),
-            (#""structured_outputs":{"choice":["a"]}"#, "structured_outputs.choice"),
+            (#""guided_choice":["yes",1]"#, "guided_choice"),
+            (#""guided_regex":7"#, "guided_regex"), (#""grammar":"root ::= \"a\"""#, "grammar"),
+            (#""structured_outputs":{"grammar":"a"}"#, "structured_outputs.grammar"),
             (#""json_schema":[1]"#, "json_schema"),
         ] {
             let error = try call(path, field).error()

@@ -26,7 +26,11 @@ struct ServedTemplate {
     }
 
     func prompt(_ path: String, _ body: String) throws -> String {
-        let prepared = try TestCall(path, body).request().prepared(for: traits) { _ in nil }
+        try prompt(TestCall(path, body).request())
+    }
+
+    func prompt(_ request: AnswerRequest) throws -> String {
+        let prepared = try request.prepared(for: traits) { _ in nil }
         guard case .chat(let chat) = prepared.prompts[0] else { throw TestFailure(text: "no chat") }
         return try template.render(
             chat.messages, tools: prepared.tools, others: chat.variables, secondsSince1970: 0)
@@ -65,6 +69,45 @@ struct PublishedTemplateTests {
                 Issue.record("\(name), \(path), seed \(seed): \(error)")
                 return
             }
+        }
+    }
+
+    /// Whatever a template does to a finished task, the next request starts either as the last one
+    /// did, or as the one that the server reads ahead.
+    @Test(arguments: paths.indices)
+    func `a follow-up message finds its history cached or read ahead`(number: Int) throws {
+        let source = try String(contentsOfFile: Self.paths[number], encoding: .utf8)
+        let (template, path) = (try ServedTemplate(source), "/v1/chat/completions")
+        var messages = [#"{"role":"system","content":"Work."}"#]
+        func body(_ more: String = "") -> String {
+            #"{"tools":[{"function":{"name":"find_all"}}],"messages":[\#(messages.joined(separator: ","))]\#(more)}"#
+        }
+        var (ahead, last) = ("", "")
+        for task in 0..<3 {
+            messages.append(#"{"role":"user","content":"Task \#(task)"}"#)
+            let prompt = try template.prompt(path, body())
+            let history = prompt.range(of: "Task \(task)").map { prompt[..<$0.lowerBound] } ?? ""
+            let start =
+                history.range(of: "Done \(task - 1)").map { history[..<$0.upperBound] } ?? ""
+            #expect(ahead.hasPrefix(start), "\(Self.paths[number])")
+            if source.contains("preserve_thinking") || source.contains("clear_thinking"), task > 0 {
+                let result = try #require(last.range(of: "Result \(task - 1)"))
+                #expect(prompt.hasPrefix(last[..<result.upperBound]), "\(Self.paths[number])")
+                let own = #","reasoning":{"context":"current_turn","enabled":false}"#
+                #expect(try !template.prompt(path, body(own)).contains("Thought 0"))
+            }
+            messages += [
+                """
+                {"role":"assistant","reasoning_content":"Thought \(task)","tool_calls":[{"id":
+                "call0000\(task)","function":{"name":"find_all","arguments":"{}"}}]}
+                """,
+                #"{"role":"tool","tool_call_id":"call0000\#(task)","content":"Result \#(task)"}"#,
+            ]
+            last = try template.prompt(path, body())
+            let next = try TestCall(path, body()).request()
+                .followUp(to: "Done \(task)", from: template.traits, promptEnd: "")
+            ahead = try template.prompt(#require(next))
+            messages.append(#"{"role":"assistant","content":"Done \#(task)"}"#)
         }
     }
 

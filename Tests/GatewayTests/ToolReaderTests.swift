@@ -39,7 +39,38 @@ enum TestTemplate {
         {"type":"function","function":{"name":"find_all"}}]
         """#
 
-    static let samples: [Sample] = hermes + llama + mistral + coder + python + families + texts
+    static let samples = tagged + untagged
+    static let tagged: [Sample] =
+        hermes + llama + mistral + coder + python + families + texts
+
+    /// Responses that are only calls, but lack their template's tags; and some that resemble them.
+    private static var untagged: [Sample] {
+        let (arguments, other) = (
+            #"{"text": "a}`", "count": 12345678901234567890}"#, ["find_all", "{}"]
+        )
+        let call = #"{"name": "find", "arguments": \#(arguments)}"#
+        let second = #"{"parameters": {}, "name": "find_all"}"#
+        let single = [
+            call, "```json\n\(call)\n```", "\n<tools>\n\(call)\n</tools>\n", "`\(call)`",
+            "```xml\n<function_call>\(call)</function_call>\n```", "\(call)\n</tool_call>",
+            #"{"type": "function", "function": \#(call)}"#,
+        ]
+        let double = ["[\(call), \(second)]", "```\n\(call)\n```\n```\n\(second)\n```"]
+        let plain = [
+            "Call it so: \(call)", "```json\n\(call)\n```\nThat is an example.",
+            #"{"name": "find"}"#,
+            #"{"name": "Ada", "arguments": {}}"#, "```python\nfind()\n```", "<b>{}</b>", "[1, 2]",
+            #"{"name": "find", "description": "Finds", "parameters": {}}"#, String(call.dropLast()),
+        ]
+        let hermes = TestTemplate.hermes
+        return single.map { Sample(template: hermes, answer: $0, calls: [["find", arguments]]) }
+            + double.map {
+                Sample(template: hermes, answer: $0, calls: [["find", arguments], other])
+            }
+            + [TestTemplate.coder, TestTemplate.llama, TestTemplate.plain].map {
+                Sample(template: $0, answer: single[1], calls: [["find", arguments]])
+            } + plain.map { Sample(template: hermes, answer: $0, text: $0, calls: []) }
+    }
 
     private static let hermes = [
         Sample(
@@ -185,6 +216,18 @@ enum TestTemplate {
         #expect(
             body.at("choices.0.finish_reason")?.string == (calls.isEmpty ? "stop" : "tool_calls"))
         #expect(Set(calls.map { $0.at("id")?.string }).count == calls.count)
+    }
+
+    @Test func `JSON that is no call is streamed at once, and a structured output is never one`()
+        throws
+    {
+        let sample = Sample(template: TestTemplate.hermes, answer: "", calls: [])
+        let chunks = try call(#","stream":true"#).chunks(events(sample, [#"{"city": 1"#, "}"]))
+        #expect(chunks[1].at("choices.0.delta.content")?.string == #"{"city": 1"#)
+        let text = #"{"name": "find_all", "arguments": {}}"#
+        let body = try call(#","response_format":{"type":"json_object"}"#).json(
+            events(sample, [text]))
+        #expect(body.at("choices.0.message.content")?.string == text)
     }
 
     /// Splits the output at every position, and into single characters.

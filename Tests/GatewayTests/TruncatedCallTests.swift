@@ -26,7 +26,7 @@ import Testing
         [.began(template: template), .text(answer: 0, text, []), .ended(0, reason)]
     }
 
-    @Test(arguments: ToolReaderTests.samples.filter { !$0.calls.isEmpty })
+    @Test(arguments: ToolReaderTests.tagged.filter { !$0.calls.isEmpty })
     func `no format leaks markup, wherever a call is cut`(_ sample: ToolReaderTests.Sample) throws {
         guard case .chat(let chat) = try call().request().prompts[0] else { return }
         let beginning = AnswerBeginning(

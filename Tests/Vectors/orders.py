@@ -25,6 +25,9 @@ def tokens(ids: list[int]) -> bytes:
 # Seed, top-k, temperature, top-p, min-p, three penalties, and one bias.
 SAMPLING = u64(7) + varint(200) + struct.pack("<6f", 0.5, 0.75, 0.125, 1.25, 0.25, -1)
 SAMPLING += varints(1, 300) + struct.pack("<f", -100)
+# The same with a penalty window, a minimum token count, and XTC.
+EXTRAS = SAMPLING + varints(64, 300) + struct.pack("<2f", 0.5, 0.125)
+PATTERN = varint(0) + b"\1\x0a" + blob(rb"[a-z]+\d")
 
 
 # Two stop strings, and a grammar of revision 1 with a part of every kind.
@@ -66,7 +69,9 @@ def receipt(ids: list[int]) -> bytes:
 
 VECTORS = {
     "sampling": SAMPLING,
+    "samplingWithExtras": EXTRAS,
     "constraints": CONSTRAINTS,
+    "pattern": PATTERN,
     # The stage has room for 40 positions.
     "generateTooMuch": order(1, 8, CONSTRAINTS),
     "declined": report(1, 0, True, [0, 0, 0, 0, 0], [], []),

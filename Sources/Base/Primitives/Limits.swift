@@ -553,6 +553,8 @@ public enum Limits {
     public static let likelihoodCount = 20
     /// The maximum number of logit biases per request. More are rejected.
     public static let logitBiasCount = 1_024
+    /// The maximum number of sequence breakers of a DRY penalty. More are rejected.
+    public static let sequenceBreakerCount = 64
     /// The maximum number of stop strings per request. More are rejected.
     public static let stopStringCount = 16
     /// While other requests are running, a stage admits a new one if the free KV cache memory

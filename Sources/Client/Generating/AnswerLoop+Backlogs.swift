@@ -31,7 +31,8 @@ extension AnswerLoop {
         _ prompts: [TokenPrompt], of request: RunningRequest, _ model: OpenedModel,
         _ residence: Residence?
     ) -> Bool {
-        guard request.isBackground, !request.isDelegated, case .none = model.localLayers,
+        guard request.isBackground, request.readAhead == nil, !request.isDelegated,
+            case .none = model.localLayers,
             settings.session.privateLayerCount == .none, model.orderPolicy != nil,
             case let tasks = prompts.compactMap({ $0.task(for: request.asked, model) }),
             tasks.count == prompts.count, let job = job(for: request, model, residence),

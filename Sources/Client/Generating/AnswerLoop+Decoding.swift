@@ -53,7 +53,9 @@ extension AnswerLoop {
             guard let id = event.request, let place = scheduler.running[id],
                 let request = requests[place.request], let model = request.model
             else { continue }
-            if redelegate(request, after: event) { continue }
+            if redelegate(request, after: event) || dropReadAhead(request, after: event) {
+                continue
+            }
             let buffers = models.buffers(for: model, session.loop.engine.kernels)
             do throws(AnswerError) {
                 let rows = try request.answers[place.answer].generation.take(
@@ -244,6 +246,7 @@ extension AnswerLoop {
             session.loop.with { $0.keep(answer.model.digest, seconds: seconds, at: $1, into: &$2) }
         }
         requests[place.request] = nil
+        readAhead(after: answer, of: request)
         release(request)
     }
 }

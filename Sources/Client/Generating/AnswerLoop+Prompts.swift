@@ -8,6 +8,7 @@ import Primitives
 import Runtime
 import Store
 import TextGeneration
+import Tokenizers
 import Wire
 
 /// Takes a request from the name of its model to tokenized prompts that wait for their turn.
@@ -95,11 +96,16 @@ extension AnswerLoop {
         completed.usableContextLength = request.usableContextLength
         completed.leaveOut(damagedImages: request.damagedImages)
         let (asked, id) = (completed, request.id)
+        let wantsText = if case .tokenize(_, true, _) = request.task { true } else { false }
         let job: @Sendable () -> Void = { [messages, settings] in
             let residence = Residence(of: model.text.manifest, settings.session)
             model.grammars.whenReady(for: asked, model.traits) {
                 let result = Result { () throws(InvalidRequest) in
-                    try model.readyPrompts(of: asked)
+                    var prompts = try model.readyPrompts(of: asked)
+                    if wantsText {
+                        prompts[0].text = try model.promptText(of: asked, ids: prompts[0].ids)
+                    }
+                    return prompts
                 }
                 messages.require { $0.enqueue(id, result, residence) }
             }
@@ -121,11 +127,16 @@ extension AnswerLoop {
         do throws(InvalidRequest) { prompts = try result.get() } catch {
             return fail(id, .invalid(error))
         }
-        if case .count(_, let completion) = request.task {
+        if case .tokenize(_, _, let completion) = request.task {
             requests[id] = nil
-            completion(.success(prompts.reduce(0) { $0 + $1.ids.count }))
+            let result = Tokenization(
+                ids: prompts[0].ids, text: prompts[0].text,
+                contextLength: model.traits.contextLength
+            ) { [tokenizer = model.text.tokenizer] in tokenizer.bytes(of: $0, skipSpecial: false) }
+            completion(.success(result))
             return release(request)
         }
+        guard admit(prompts[0].ids, amongReadsAhead: request, model) else { return }
         guard scheduler.hasRoom(for: prompts.count, of: request, among: requests) else {
             return fail(id, .overloaded(.requests))
         }
@@ -174,7 +185,10 @@ extension AnswerLoop {
                 added.generation.customer = request.customer
                 added.generation.isBackground = request.isBackground
                 // A batch would push the user's conversations out of the caches.
-                if !request.isBackground {
+                if let readAhead = request.readAhead {
+                    added.generation.preferredChain = readAhead.chain
+                    added.generation.cacheKey = residence?.cacheKey
+                } else if !request.isBackground {
                     added.generation.preferredChain = recentChains.take(
                         of: model.digest, prompt: prompt.ids, at: SystemClock.now())
                     added.generation.cacheKey = residence?.cacheKey

@@ -35,6 +35,8 @@ struct AnswerLoop: ~Copyable {
     /// The number of batches of logits computed so far.
     var batchCount = 0
     var recentChains = RecentChains()
+    /// The number of requests so far that read ahead.
+    var readAheadCount: UInt64 = 0
     /// Finished responses that wait for the receipts of their stages.
     var closing: [ClosingAnswer] = []
     var defaults = DefaultModelQueue()

@@ -68,13 +68,15 @@ public final class AnswerService: Sendable {
         begin(running)
     }
 
-    /// Counts the tokens in a request's prompt after the chat template is applied, and passes
-    /// the result to the callback once. Nothing is charged.
-    public func countTokens(
-        _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,
-        completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
+    /// Tokenizes a request's only prompt, after the chat template is applied, and passes the result
+    /// to the callback once. Nothing is charged.
+    public func tokenize(
+        _ request: AnswerRequest, wantsText: Bool, id: ClientRequestID,
+        account: (any RequestAccount)? = nil,
+        completion: @escaping @Sendable (Result<Tokenization, RequestError>) -> Void
     ) {
-        begin(RunningRequest(id, .count(request, completion), account: account))
+        let task = RunningRequest.Task.tokenize(request, wantsText: wantsText, completion)
+        begin(RunningRequest(id, task, account: account))
     }
 
     /// Opens a model as a request for it would, and passes its description to the callback once.

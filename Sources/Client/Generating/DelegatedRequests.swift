@@ -155,12 +155,15 @@ extension TokenPrompt {
     func task(for request: AnswerRequest, _ model: OpenedModel) -> GenerationTask? {
         let shape = model.text.shape
         let stops = model.text.stops(for: request, model.traits, promptIDs: ids)
-        // A worker can't tell reasoning, to which stop strings don't apply, from the response.
-        let mayReason = (stops as? ResponseStops)?.skipsReasoning == true
+        // A worker would also stop in reasoning, and before the response has its minimum length.
+        let stopsHere =
+            (stops as? ResponseStops)?.skipsReasoning == true
+            || settings.sampling.extras.minimumTokenCount > 0
         guard images.isEmpty, settings.likelihoodCount == nil, !settings.keepsPromptLikelihoods,
-            request.reasoningTokenCount == nil, stops == nil || stops is ResponseStops,
+            settings.sampling.fitsOrder, request.reasoningTokenCount == nil,
+            stops == nil || stops is ResponseStops,
             let constraints = Constraints.encode(
-                stopStrings: mayReason ? [] : settings.stopStrings,
+                stopStrings: stopsHere ? [] : settings.stopStrings,
                 grammar: settings.grammar?.grammar),
             let generation = try? Generation(
                 promptIDs: ids, settings: settings, vocabularySize: shape.vocabularySize,

@@ -31,6 +31,7 @@ final class RunningAnswer: @unchecked Sendable {
     private var signed: (response: GenerationOutcome.Response, task: GenerationTask)?
     /// The number of a response's tokens whose logprobs have been sent to the API client.
     private var reportedCount = 0
+    private let reportsIDs: Bool
     /// The names of the computers that have run layers of the response, as the user sees them.
     var computers: [String] = []
     /// The nodes of the response's current chain. This process stands for the local node too.
@@ -59,7 +60,7 @@ final class RunningAnswer: @unchecked Sendable {
         self.collector = collector
         self.model = model.text
         (isShortened, images) = (prompt.isShortened, prompt.images)
-        heldTokenCount = request.trace?.heldTokenCount
+        (heldTokenCount, reportsIDs) = (request.trace?.heldTokenCount, request.asked.wantsTokenIDs)
         generation = try DistributedGeneration(
             model.text, promptIDs: prompt.ids, settings: prompt.settings,
             localLayers: model.localLayers, timeout: timeout, pace: request.trace?.pace ?? .zero,
@@ -103,9 +104,12 @@ final class RunningAnswer: @unchecked Sendable {
     }
 
     func takeReports() -> [TokenReport] {
-        let new = generation.likelihoods.dropFirst(reportedCount)
+        let new =
+            reportsIDs && generation.settings.likelihoodCount == nil
+            ? generation.generatedIDs.dropFirst(reportedCount).map { TokenReport(of: $0, model) }
+            : generation.likelihoods.dropFirst(reportedCount).map { TokenReport($0, model) }
         reportedCount += new.count
-        return new.map { TokenReport($0, model) }
+        return new
     }
 }
 
@@ -113,15 +117,16 @@ extension TokenReport {
     /// A token whose logprob is not known.
     init(of id: Int, _ model: TextModel) {
         let bytes = model.tokenizer.bytes(of: id, skipSpecial: false)
-        self.init(chosen: .init(bytes: bytes, logProbability: nil), best: [])
+        self.init(chosen: .init(id: id, bytes: bytes, logProbability: nil), best: [])
     }
 
     init(_ likelihood: LogProbabilities, _ model: TextModel) {
         func candidate(_ entry: LogProbabilities.Entry) -> Candidate {
             Candidate(
-                bytes: model.tokenizer.bytes(of: entry.id, skipSpecial: false),
+                id: entry.id, bytes: model.tokenizer.bytes(of: entry.id, skipSpecial: false),
                 logProbability: entry.value)
         }
         self.init(chosen: candidate(likelihood.chosen), best: likelihood.best.map(candidate))
+        rank = likelihood.rank
     }
 }

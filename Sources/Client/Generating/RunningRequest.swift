@@ -19,8 +19,9 @@ final class RunningRequest: @unchecked Sendable {
     enum Task {
         /// A task for the mesh client: tokenize a request and generate its responses.
         case answer(AnswerRequest, AnswerService.UpdateHandler)
-        /// A task for the mesh client: tokenize a request and report the number of its tokens.
-        case count(AnswerRequest, @Sendable (Result<Int, RequestError>) -> Void)
+        /// A task for the mesh client: tokenize a request and report its tokens.
+        case tokenize(
+            AnswerRequest, wantsText: Bool, @Sendable (Result<Tokenization, RequestError>) -> Void)
         /// A task for the mesh client: open a request's model and describe it.
         case open(
             AnswerRequest, onNotice: @Sendable (String) -> Void,
@@ -36,6 +37,8 @@ final class RunningRequest: @unchecked Sendable {
     let trace: AnswerTrace?
     /// Whether the request has been in a job of generation tasks.
     var isDelegated = false
+    /// What the request follows, if it only reads ahead.
+    var readAhead: ReadAhead?
     var onDelegation: (@Sendable () -> Void)?
     /// The names of the user's computers when a chain was last opened.
     var names = NodeNames()
@@ -74,7 +77,7 @@ final class RunningRequest: @unchecked Sendable {
 
     var asked: AnswerRequest {
         switch task {
-        case .answer(let asked, _), .count(let asked, _), .open(let asked, _, _): asked
+        case .answer(let asked, _), .tokenize(let asked, _, _), .open(let asked, _, _): asked
         }
     }
 
@@ -96,7 +99,7 @@ final class RunningRequest: @unchecked Sendable {
     func fail(_ error: RequestError) {
         switch task {
         case .answer(_, let onUpdate): onUpdate(.failed(error))
-        case .count(_, let completion): completion(.failure(error))
+        case .tokenize(_, _, let completion): completion(.failure(error))
         case .open(_, _, let completion): completion(.failure(error))
         }
     }
@@ -145,6 +148,7 @@ final class RunningRequest: @unchecked Sendable {
             promptEnd: model.text.end(ofPrompt: answer.promptIDs),
             isShortened: answers[index].isShortened)
         beginning.variant = model.variant(for: asked, answers[index].generation.settings.precision)
+        beginning.promptIDs = answer.promptIDs
         emit(.began(answer: index, beginning))
     }
 

@@ -17,6 +17,8 @@ struct TokenPrompt: Sendable {
     var droppedMessageCount = 0
     /// Whether an infill lost text to fit in the context.
     var isShortened = false
+    /// The prompt as text, if the request only asks for that.
+    var text: String?
 }
 
 extension OpenedModel {
@@ -24,6 +26,8 @@ extension OpenedModel {
     /// for each response that the request asks for.
     func prompts(of request: AnswerRequest) throws(InvalidRequest) -> [TokenPrompt] {
         let prepared = try grammars.prepare(request, for: traits)
+        try text.checkTokens(request.sampling.biases.map(\.id), in: "logit_bias")
+        try text.checkTokens(request.stopIDs, in: "stop_token_ids")
         if request.wantsRecord, let grammar = prepared.grammar, grammar.encoded == nil {
             throw .template("A record can't hold a schema with a number beyond JSON's range.")
         }
@@ -36,7 +40,9 @@ extension OpenedModel {
                 (ids, isShortened) = try text.ids(
                     of: infill, limit: request.promptTokenLimit(for: traits))
             } else {
-                ids = try text.ids(of: prompt, tools: prepared.tools, images: markup(of: images))
+                ids = try text.ids(
+                    of: prompt, tools: prepared.tools, images: markup(of: images),
+                    addsSpecialTokens: request.addsSpecialTokens)
                 isShortened = false
             }
             var settings = text.settings(for: request, traits)
@@ -82,6 +88,20 @@ extension OpenedModel {
             guard let shorter else { return prompts }
             chat = shorter
         }
+    }
+
+    /// A request's only prompt as text: a chat as its template renders it, or decoded tokens.
+    func promptText(of request: AnswerRequest, ids: [Int]) throws(InvalidRequest) -> String {
+        guard case .chat(var chat) = request.prompts.first else {
+            try text.checkTokens(ids, in: "tokens")
+            return text.tokenizer.decode(ids, skipSpecial: false)
+        }
+        let begun = chat.continuesAnswer ? chat.messages.popLast()?["content"]?.string : nil
+        var request = request
+        request.prompts = [.chat(chat)]
+        let prepared = try grammars.prepare(request, for: traits)
+        guard case .chat(let adapted) = prepared.prompts[0] else { preconditionFailure("no chat") }
+        return try text.text(of: adapted, tools: prepared.tools) + (begun ?? "")
     }
 
     /// Tokenizes a request's prompts. If the response is to continue a chat's last assistant

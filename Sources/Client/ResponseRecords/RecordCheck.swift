@@ -160,6 +160,7 @@ public final class RecordCheck {
             stopIDs: record.stopIDs,
             stopStrings: record.stopStrings, prefillRowCount: Self.stepRowCount)
         (settings.precision, settings.images) = (record.precision, try images(of: record))
+        settings.tokenizer = text.tokenizer
         guard !record.grammar.isEmpty else { return settings }
         var compiler = try compiler ?? ConstraintCompiler(try model.ends.makeVocabulary())
         compiler.effortLimit = .max

@@ -20,13 +20,16 @@ public struct SignedRecord: Sendable {
 
 /// Writes and reads records.
 extension ResponseRecord {
-    private static let (format, arithmetic) = ("bored-record-1", "exact-1")
+    private static let arithmetic = "exact-1"
+    /// The second format adds the sampling's extras, and is written only if there are any.
+    private static let formats = ["bored-record-1", "bored-record-2"]
 
     /// The record as one line of JSON, signed by its issuer.
     public func json(signedBy keys: NodeKeys) -> String {
         var line = JSONLine()
+        let format = Self.formats[sampling.extras.isUsed ? 1 : 0]
         for (name, text) in [
-            ("format", Self.format), ("model", modelName), ("model_digest", model.description),
+            ("format", format), ("model", modelName), ("model_digest", model.description),
             ("arithmetic", Self.arithmetic), ("activations", precision.activations.name),
             ("kv_cache", precision.cache.name), ("prompt", prompt), ("text", text),
             ("finish", finish.rawValue), ("seed", String(sampling.seed)),
@@ -36,6 +39,7 @@ extension ResponseRecord {
         let biases = sampling.biases.filter { $0.id < Limits.vocabularyCount }
             .map { "[\($0.id),\(Self.text($0.value))]" }
         line.add("logit_bias", raw: "[" + biases.joined(separator: ",") + "]")
+        if sampling.extras.isUsed { sampling.extras.write(to: &line) }
         line.add("max_tokens", tokenLimit)
         line.add("stop_strings", stopStrings)
         line.add("grammar", Base64.text(of: grammar))
@@ -61,7 +65,7 @@ extension ResponseRecord {
     }
 
     /// The shortest text that gives the number again when it is read as a Float64 first.
-    private static func text(_ number: Float) -> String {
+    static func text(_ number: Float) -> String {
         let short = JSONText.number(number)
         return Double(short).map(Float.init) == number ? short : JSONText.number(Double(number))
     }
@@ -140,10 +144,12 @@ extension ResponseRecord {
 
     public static func read(_ value: JSONValue) throws(RecordError) -> SignedRecord {
         var fields = try RecordFields(value)
-        for (name, known) in [("format", format), ("arithmetic", arithmetic)] {
-            guard case let text = try fields.string(name), text != known else { continue }
+        for (name, known) in [("format", formats), ("arithmetic", [arithmetic])] {
+            guard case let text = try fields.string(name), !known.contains(text) else { continue }
+            let expected = known.joined(separator: " or ")
             throw RecordError(
-                description: "its \(name) is \(JSONText.quoted(text)), not \(known)", isNewer: true)
+                description: "its \(name) is \(JSONText.quoted(text)), not \(expected)",
+                isNewer: true)
         }
         var record = ResponseRecord(model: Digest(try fields.hash("model_digest")))
         record.precision = Precision(
@@ -157,6 +163,9 @@ extension ResponseRecord {
         (record.sampling, record.tokenLimit) = (
             try sampling(&fields), try fields.count("max_tokens")
         )
+        if value["format"]?.string == formats[1] {
+            record.sampling.extras = try SamplingExtras(&fields)
+        }
         record.stopStrings = try fields.list("stop_strings") { $0.string }
         (record.stopIDs, record.ids) = (
             try fields.counts("stop_tokens"), try fields.counts("tokens")

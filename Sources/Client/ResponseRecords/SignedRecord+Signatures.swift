@@ -45,7 +45,7 @@ extension ResponseRecord {
         task.constraints = Constraints.encode(
             stopStrings: own.hasStopStrings ? stopStrings : [], encodedGrammar: grammar)
         var reader = ByteReader(bytes)
-        guard signer.id == node, task.isWithinLimits,
+        guard signer.id == node, task.isWithinLimits, sampling.fitsOrder,
             let receipt = try? TaskReceipt(from: &reader), reader.isAtEnd
         else { return nil }
         let tokens = Array((ids + own.furtherIDs).prefix(own.tokenLimit))

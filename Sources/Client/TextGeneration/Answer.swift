@@ -161,6 +161,7 @@ struct AnswerText {
     private(set) var text = ""
     private(set) var forcedPlaces: [Int] = []
     private var tokenCount = 0
+    private let minimumTokenCount: Int
     var stops: any TextStops {
         get { box.stops }
         nonmutating set { box.stops = newValue }
@@ -183,15 +184,17 @@ struct AnswerText {
     var stopString: String? { stops.found }
 
     init(
-        _ model: TextModel, promptIDs: [Int], stopStrings: [String],
+        _ model: TextModel, promptIDs: [Int], settings: GenerationSettings,
         onText: @escaping (String) -> Void
     ) {
         // Decode only up to the prompt's first text, because prompts can be long.
         var reader = StreamingDecoder(model.tokenizer, startsText: true, skipSpecial: true)
         let hasText =
             promptIDs.contains { !reader.append($0).isEmpty } || !reader.finish().isEmpty
-        decoder = StreamingDecoder(model.tokenizer, startsText: !hasText)
-        box = Box(StopStrings(stopStrings))
+        decoder = StreamingDecoder(
+            model.tokenizer, startsText: !hasText, skipSpecial: !settings.showsSpecialTokens)
+        box = Box(StopStrings(settings.stopStrings))
+        minimumTokenCount = settings.sampling.extras.minimumTokenCount
         self.onText = onText
     }
 
@@ -200,6 +203,7 @@ struct AnswerText {
     mutating func append(_ id: Int) -> Bool {
         if box.forcedID.take() == id { forcedPlaces.append(tokenCount) }
         tokenCount += 1
+        box.stops.isSuspended = tokenCount <= minimumTokenCount
         let more = decoder.append(id)
         box.forcing?.read(more)
         show(box.stops.append(more))

@@ -140,7 +140,7 @@ public final class DistributedGeneration {
         }
         self.model = model
         writer = AnswerText(
-            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, onText: onText)
+            model, promptIDs: promptIDs, settings: settings, onText: onText)
         answer = Answer(
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
         self.localLayers = localLayers
@@ -183,7 +183,8 @@ public final class DistributedGeneration {
     public var readTokenCount: Int { generation.acceptedCount }
     /// The most tokens that the settings and the context allow the response.
     public var tokenLimit: Int { generation.positionCountMaximum - generation.promptCount }
-    public var generatedTokenCount: Int { generation.answerIDs.count }
+    public var generatedIDs: ArraySlice<Int> { generation.answerIDs }
+    public var generatedTokenCount: Int { generatedIDs.count }
     /// The logprobs of the tokens generated so far, if the settings request them.
     public var likelihoods: [LogProbabilities] { generation.likelihoods }
     /// The logprobs of the prompt's tokens from the second on, if the settings request them.

@@ -38,7 +38,7 @@ public enum LocalGeneration {
             contextLength: model.shape.contextLength,
             originalContextLength: model.shape.rotation.originalContextLength, shape: model.shape)
         var writer = AnswerText(
-            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, onText: onText)
+            model, promptIDs: promptIDs, settings: settings, onText: onText)
         if let stops = stops() { writer.stops = stops }
         var answer = Answer(
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)

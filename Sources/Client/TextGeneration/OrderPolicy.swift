@@ -33,7 +33,8 @@ public struct OrderPolicy: Sendable {
     ) -> GenerationOrder? {
         let settings = generation.settings
         guard settings.images.isEmpty, settings.likelihoodCount == nil,
-            !settings.keepsPromptLikelihoods, node.acceptsOrder(request),
+            !settings.keepsPromptLikelihoods, settings.sampling.fitsOrder,
+            settings.stopIDs.count <= Limits.stopTokenCount, node.acceptsOrder(request),
             isBackground || !prefersNearbyChain || !node.isNearby(stage),
             let constraints = constraints(), constraints.count <= Limits.constraintByteCount
         else { return nil }

@@ -131,7 +131,9 @@ public final class TextModel: Sendable {
         }
         return try template.render(
             needsTypedParts ? messages.map(\.withTypedParts) : messages, tools: tools,
-            documents: documents, others: others, secondsSince1970: clock())
+            documents: documents,
+            addsGenerationPrompt: others["add_generation_prompt"]?.bool ?? true, others: others,
+            secondsSince1970: clock())
     }
 
     func encode(

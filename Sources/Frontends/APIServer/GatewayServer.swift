@@ -44,6 +44,7 @@ public struct GatewayServer: ~Copyable {
     private var ended: [(meter: UsageMeter, outcome: UsageMeter.Outcome)] = []
     private let metrics: SharedMetrics
     private var notices = AnswerSettings.noticeRate
+    private var ignored = IgnoredFieldLog()
     /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
     /// until such a signal arrives.
     private var stopAt = Instant.never
@@ -396,14 +397,14 @@ public struct GatewayServer: ~Copyable {
     private mutating func read(_ call: GatewayCall, _ id: ClientRequestID) throws(GatewayError) {
         let (byteCount, client) = (call.body.count, exchanges[id]?.client ?? "")
         guard byteCount > Limits.briefBodyByteCount else {
-            return try perform(try Gateway.action(for: call), id, byteCount: byteCount)
+            return try perform(try Gateway.parse(call), id, byteCount: byteCount)
         }
         let isTaken = reader.submit(id, of: client, byteCount: byteCount) {
             [messages] in
-            let action = Result { () throws(GatewayError) in try Gateway.action(for: call) }
+            let parsed = Result { () throws(GatewayError) in try Gateway.parse(call) }
             messages.require { server in
                 do throws(GatewayError) {
-                    try server.perform(try action.get(), id, byteCount: byteCount)
+                    try server.perform(try parsed.get(), id, byteCount: byteCount)
                 } catch {
                     server.fail(id, error)
                 }
@@ -413,13 +414,18 @@ public struct GatewayServer: ~Copyable {
     }
 
     private mutating func perform(
-        _ action: GatewayAction, _ id: ClientRequestID, byteCount: Int
+        _ parsed: ParsedCall, _ id: ClientRequestID, byteCount: Int
     ) throws(GatewayError) {
         // The client may have disconnected while its request was being parsed.
         guard let exchange = exchanges[id] else { return }
         let (client, customer, complete) = (exchange.client, exchange.customer, completion(for: id))
         let principal = try exchange.caller.principal()
-        switch action {
+        if !parsed.ignoredFields.isEmpty {
+            exchanges[id]?.headers["X-Ignored-Fields"] = parsed.ignoredFields.joined(
+                separator: ", ")
+            ignored.note(parsed.ignoredFields, at: exchange.path).map(settings.log)
+        }
+        switch parsed.action {
         case .answer(var request, let writer):
             (request.client, request.byteCount) = (client, byteCount)
             guard stopAt == .never else { throw .shuttingDown }
@@ -431,11 +437,17 @@ public struct GatewayServer: ~Copyable {
                 let event = update.mapFailure { GatewayError($0) }
                 messages.require { $0.pass(event, to: id) }
             }
-        case .countTokens(let request, let reply):
+        case .tokenize(var request, let wantsText, let reply):
+            (request.client, request.byteCount) = (client, byteCount)
             try customer?.check(requestedModel: request.model)
             let account = principal.account(customer.map(settings.customers.account))
-            service.countTokens(request, id: id, account: account) { result in
-                complete(result.map(reply).mapError { GatewayError($0) })
+            service.tokenize(request, wantsText: wantsText, id: id, account: account) {
+                [reader] result in
+                let isTaken = reader.submit(id, of: client, byteCount: 0) {
+                    let tokens = result.mapError { GatewayError($0) }
+                    complete(Result { () throws(GatewayError) in try reply(tokens.get()) })
+                }
+                if !isTaken { complete(.failure(.tooManyRequests)) }
             }
         case .embed(let request, let reply):
             try compute(.embed(request, reply: reply), id, of: principal)
@@ -683,7 +695,7 @@ extension AnswerSettings {
             chatTemplates.source(for: stored.manifest, in: store) ?? tokens.effectiveTemplate
         var traits = ModelTraits(stored.manifest, chatTemplate: template)
         (traits.origin, traits.usableContextLength) = (model.origin, model.usableContextLength)
-        traits.aliases = model.aliases
+        (traits.aliases, traits.acceptsSuffix) = (model.aliases, InfillTokens(tokens) != nil)
         traits.advisedSampling = SamplingOverrides(
             store.advisedSampling(of: stored.manifest.digest))
         return traits

@@ -214,7 +214,8 @@ private func hostName(_ address: String) -> String {
 /// reject for requests with credentials.
 private func corsHeaders(for origin: String) -> [String: String] {
     [
-        "Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": "Retry-After",
+        "Access-Control-Allow-Origin": origin,
+        "Access-Control-Expose-Headers": "Retry-After, X-Ignored-Fields",
         "Vary": "Origin",
     ]
 }

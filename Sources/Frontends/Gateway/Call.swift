@@ -29,12 +29,22 @@ public struct GatewayCall: Sendable {
     }
 }
 
+/// A parsed API request.
+public struct ParsedCall: Sendable {
+    public var action: GatewayAction
+    /// The fields that have had no effect, although nobody has declared them harmless. Their names
+    /// are safe to print.
+    public var ignoredFields: [String] = []
+}
+
 /// The work that a parsed API request asks for.
 public enum GatewayAction: Sendable {
     /// Generate a model response, and serialize it with the given writer, streamed or whole.
     case answer(AnswerRequest, any AnswerWriter)
-    /// Count a prompt's tokens.
-    case countTokens(AnswerRequest, reply: @Sendable (Int) -> GatewayReply)
+    /// Tokenize a prompt, and render it as text too if that is wanted.
+    case tokenize(
+        AnswerRequest, wantsText: Bool = false,
+        reply: @Sendable (Tokenization) throws(GatewayError) -> GatewayReply)
     case embed(EmbeddingRequest, reply: @Sendable (Embeddings) -> GatewayReply)
     case rerank(RerankRequest, reply: @Sendable (Ranking) -> GatewayReply)
     /// List the available models, loading the chat template of the one named by `describing`.

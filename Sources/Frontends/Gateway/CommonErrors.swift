@@ -11,6 +11,7 @@ extension GatewayError {
         case .contextLengthExceeded: code = "context_length_exceeded"
         case .constrainedContinuation, .template, .tooManyImages: break
         case .invalidSchema: parameter = "response_format"
+        case .unknownToken(_, let field, _): parameter = field
         case .invalidTool: parameter = "tools"
         case .noInfill: (parameter, code) = ("suffix", "unsupported_parameter")
         case .acceptsNoImages: (parameter, code) = ("model", "images_not_supported")

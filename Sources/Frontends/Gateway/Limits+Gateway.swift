@@ -20,6 +20,12 @@ extension Limits {
     /// The maximum number of names in `rank_fields`, the fields of each document that a reranking
     /// request scores.
     public static let rankFieldCount = 64
+    /// The maximum number of `stop_token_ids` in a request. More are rejected.
+    public static let requestedStopTokenCount = 64
+    /// The maximum size of all the texts among which a response has to choose. More is rejected.
+    public static let choicesByteCount = 64 * 1_024
+    /// The maximum number of ignored fields that are named for one request. The rest are left out.
+    public static let ignoredFieldCount = 32
     /// The maximum number of tool definitions in one API request. More are rejected.
     public static let toolCount = 512
     /// The maximum size of the body of a request to download, load or unload a model.

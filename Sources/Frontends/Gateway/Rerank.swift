@@ -4,8 +4,9 @@ import Primitives
 
 /// The reranking endpoint, `/v1/rerank`, in the format that Cohere, Jina and llama.cpp share.
 enum Rerank {
-    static func rerank(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func rerank(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         let documents = try fields.required("documents", fields.array("documents"))
         guard documents.count <= Limits.textsPerEmbeddingRequest else {
             throw fields.wrong(
@@ -20,7 +21,8 @@ enum Rerank {
         request.instruction = try fields.string("instruction")
         let flags = [try fields.bool("truncate"), try fields.bool("truncation")]
         request.cutsLongTexts = !flags.contains(false)
-        request.documentTokenLimit = try fields.integer("max_tokens_per_doc", in: 1 ... .max)
+        request.documentTokenLimit = try fields.integer("max_tokens_per_doc", in: 0 ... .max)
+            .flatMap { $0 > 0 ? $0 : nil }
         // Clients without optional integers send 0 for "all".
         let count = try fields.integer("top_n", in: 0 ... .max).flatMap { $0 > 0 ? $0 : nil }
         let echoed = try fields.bool("return_documents") == true ? documents : nil

@@ -3,17 +3,23 @@ public enum Gateway {
     /// Every route of `bored serve`, with who may call it. No handler can be reached except through
     /// its row. A test compares this table with docs/reference/http-api.md.
     public static let routes: [Route] = [
-        Route("POST", "/v1/chat/completions", for: .clients, .openAI, parse: OpenAI.chat),
-        Route("POST", "/v1/completions", for: .clients, .openAI, parse: OpenAI.completions),
-        Route("POST", "/infill", for: .clients, .openAI, parse: InfillRequest.read),
-        Route("POST", "/v1/responses", for: .clients, .openAI, parse: Responses.create),
+        Route("POST", "/v1/chat/completions", for: .clients, .chat, OpenAI.chat),
+        Route("POST", "/v1/completions", for: .clients, .completions, OpenAI.completions),
+        Route("POST", "/completion", for: .clients, .completion, LlamaCpp.completion),
+        Route("POST", "/infill", for: .clients, .infill, LlamaCpp.infill),
         Route(
-            "POST", "/v1/responses/input_tokens", for: .clients, .openAI,
-            parse: Responses.countTokens),
-        Route("POST", "/v1/embeddings", for: .clients, .openAI, parse: OpenAI.embeddings),
-        Route("POST", "/v1/rerank", for: .clients, .openAI, parse: Rerank.rerank),
-        Route("POST", "/v1/reranking", for: .clients, .openAI, parse: Rerank.rerank),
-        Route("POST", "/v2/rerank", for: .clients, .openAI, parse: Rerank.rerank),
+            "POST", "/tokenize", for: .clients, [.tokenize, .chat, .counting], Tokenizing.tokenize),
+        Route("POST", "/detokenize", for: .clients, .detokenize, Tokenizing.detokenize),
+        Route(
+            "POST", "/apply-template", for: .clients, [.chat, .counting], Tokenizing.applyTemplate),
+        Route("POST", "/v1/responses", for: .clients, .responses, Responses.create),
+        Route(
+            "POST", "/v1/responses/input_tokens", for: .clients, [.responses, .counting],
+            Responses.countTokens),
+        Route("POST", "/v1/embeddings", for: .clients, .embeddings, OpenAI.embeddings),
+        Route("POST", "/v1/rerank", for: .clients, .rerank, Rerank.rerank),
+        Route("POST", "/v1/reranking", for: .clients, .rerank, Rerank.rerank),
+        Route("POST", "/v2/rerank", for: .clients, .rerank, Rerank.rerank),
         Route("GET", "/v1/models", for: .clients, .openAI, parse: OpenAI.models),
         Route("GET", "/v1/models/{id}", for: .clients, .openAI, parse: OpenAI.models),
         Route("POST", "/v1/files", for: .clients, batch: .upload),
@@ -25,18 +31,18 @@ public enum Gateway {
         Route("GET", "/v1/batches", for: .clients, batch: .listBatches),
         Route("POST", "/v1/batches/{id}/cancel", for: .clients, batch: .cancel),
         Route("GET", "/v1/batches/{id}", for: .clients, batch: .batch),
-        Route("POST", "/v1/messages", for: .clients, .anthropic, parse: Anthropic.messages),
+        Route("POST", "/v1/messages", for: .clients, .messages, Anthropic.messages),
         Route(
-            "POST", "/v1/messages/count_tokens", for: .clients, .anthropic,
-            parse: Anthropic.countTokens),
-        Route("POST", "/api/chat", for: .clients, .ollama, parse: Ollama.chat),
-        Route("POST", "/api/generate", for: .clients, .ollama, parse: Ollama.generate),
-        Route("POST", "/api/embed", for: .clients, .ollama, parse: Ollama.embed),
-        Route("POST", "/api/embeddings", for: .clients, .ollama, parse: Ollama.embeddings),
+            "POST", "/v1/messages/count_tokens", for: .clients, [.messages, .counting],
+            Anthropic.countTokens),
+        Route("POST", "/api/chat", for: .clients, .ollamaChat, Ollama.chat),
+        Route("POST", "/api/generate", for: .clients, .ollamaGenerate, Ollama.generate),
+        Route("POST", "/api/embed", for: .clients, .ollamaEmbed, Ollama.embed),
+        Route("POST", "/api/embeddings", for: .clients, .ollamaOlderEmbed, Ollama.embeddings),
         Route("GET", "/api/tags", for: .clients, .ollama, parse: Ollama.tags),
         Route("GET", "/api/ps", for: .clients, .ollama, parse: Ollama.running),
-        Route("POST", "/api/show", for: .clients, .ollama, parse: Ollama.show),
-        Route("POST", "/api/pull", for: .clients, .ollama, parse: Ollama.pull),
+        Route("POST", "/api/show", for: .clients, .ollamaModel, Ollama.show),
+        Route("POST", "/api/pull", for: .clients, .ollamaModel, Ollama.pull),
         Route("GET", "/api/version", for: .clients, .ollama, parse: Ollama.version),
         // The web UI needs no key because users enter the key there, and the health check needs
         // none so that process supervisors can call it.
@@ -78,6 +84,8 @@ public enum Gateway {
         public let path: String
         /// Who may call the route. Everyone else is refused.
         public let callers: [Caller.Kind]
+        /// The kinds of request that the route takes, which decide about its fields.
+        public private(set) var kind: RequestKinds = []
         /// Which of the server's own endpoints this route is, such as the health check. Nil for an
         /// OpenAI, Anthropic or Ollama route.
         let builtin: BuiltinRoute?
@@ -96,17 +104,34 @@ public enum Gateway {
             (builtin, allowsHead, dialect, parse) = (nil, false, .openAI, nil)
         }
 
+        /// An API route without a body.
         fileprivate init(
             _ method: String, _ path: String, for callers: [Caller.Kind], _ dialect: Dialect,
-            parse: @escaping Parser
+            parse: @escaping @Sendable (GatewayCall) throws(GatewayError) -> GatewayAction
         ) {
-            self.method = method
-            self.path = path
-            self.callers = callers
-            self.builtin = nil
-            self.allowsHead = method == "GET"
-            self.dialect = dialect
-            self.parse = parse
+            (self.method, self.path, self.callers, self.dialect) = (method, path, callers, dialect)
+            (builtin, allowsHead) = (nil, true)
+            self.parse = { call throws(GatewayError) in ParsedCall(action: try parse(call)) }
+        }
+
+        /// An API route with a JSON body, all of whose fields are accounted for.
+        fileprivate init(
+            _ method: String, _ path: String, for callers: [Caller.Kind],
+            _ kind: RequestKinds,
+            _ parse:
+                @escaping @Sendable (RequestFields, GatewayCall) throws(GatewayError) ->
+                GatewayAction
+        ) {
+            (self.method, self.path, self.callers, self.kind) = (method, path, callers, kind)
+            (builtin, allowsHead) = (nil, false)
+            dialect =
+                kind.contains(.messages) ? .anthropic : path.hasPrefix("/api/") ? .ollama : .openAI
+            self.parse = { call throws(GatewayError) in
+                let fields = try RequestFields(call.body)
+                try fields.refuseUnsupported(in: kind)
+                let action = try parse(fields, call)
+                return ParsedCall(action: action, ignoredFields: fields.ignored(in: kind))
+            }
         }
 
         fileprivate init(
@@ -168,17 +193,14 @@ public enum Gateway {
     enum Dialect: Sendable { case openAI, anthropic, ollama }
 
     /// A function that parses an API route's HTTP request into the work that it asks for.
-    typealias Parser = @Sendable (GatewayCall) throws(GatewayError) -> GatewayAction
+    typealias Parser = @Sendable (GatewayCall) throws(GatewayError) -> ParsedCall
 
     /// Parses an API request. Throws 404 if its path is not an API route, and 405 if its method is
     /// wrong.
-    public static func action(for call: GatewayCall) throws(GatewayError) -> GatewayAction {
+    public static func parse(_ call: GatewayCall) throws(GatewayError) -> ParsedCall {
         guard let route = route(method: call.method, path: call.path), let parse = route.parse
         else {
-            let remedy =
-                ["/api/copy", "/api/create", "/api/push"].contains(call.path)
-                ? "To add or name a model, use bored pull or bored model import."
-                : "Set the client's base URL to http://HOST:PORT/v1."
+            let remedy = MissingRoutes.remedy(for: normalized(call.path))
             throw GatewayError(.notFound, "Unknown route \(call.path). \(remedy)")
         }
         guard route.accepts(call.method) else {
@@ -186,6 +208,10 @@ public enum Gateway {
                 .wrongMethod(allowed: route.method), "\(call.path) only accepts \(route.method).")
         }
         return try LargeBody.parse(call, with: parse)
+    }
+
+    public static func action(for call: GatewayCall) throws(GatewayError) -> GatewayAction {
+        try parse(call).action
     }
 
     /// The server's own endpoint (web UI, health, metrics or mesh status) that handles a request,

@@ -9,7 +9,7 @@ extension Grammar {
 
     private enum Tag: UInt8 {
         case literal, json, object, schema, taggedSchema, textUpTo, textWithout, sequence, choice
-        case repetition
+        case repetition, pattern
     }
 
     /// Nil if a schema has a number that JSON text can't express.
@@ -36,6 +36,7 @@ extension Grammar {
         case .literal(let bytes): write(.literal, bytes)
         case .json: writer.write(Tag.json.rawValue)
         case .object: writer.write(Tag.object.rawValue)
+        case .pattern(let pattern): write(.pattern, pattern.source)
         case .text(let bytes): write(.textUpTo, bytes)
         case .textWithout(let bytes): write(.textWithout, bytes)
         case .schema(let compiled):
@@ -84,6 +85,8 @@ extension Grammar {
             let schema = try JSONValue(parsing: try reader.readBlob(limit: .max))
             let tags = tag == .schema ? nil : try TagNotation(from: &reader)
             part = .schema(try SchemaGrammar(schema, tags: tags))
+        case .pattern:
+            part = .pattern(try PatternGrammar(reader.readString(limit: Limits.patternByteCount)))
         case .sequence, .choice:
             var parts: [Grammar] = []
             for _ in 0..<(try reader.readCount(limit: .max)) { parts.append(try next()) }
@@ -104,6 +107,7 @@ extension Grammar {
         case .literal(let bytes): bytes.count
         case .text(let bytes), .textWithout(let bytes): 3 * bytes.count
         case .schema(let schema): schema.program.nodes.count
+        case .pattern(let pattern): pattern.program.nodes.count
         case .sequence(let parts), .choice(let parts): parts.reduce(1) { $0 + $1.nodeCount }
         case .repetition(let body, _, _): 1 + body.nodeCount
         }

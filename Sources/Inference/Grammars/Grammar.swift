@@ -12,6 +12,7 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
         case json
         case object
         case schema(SchemaGrammar)
+        case pattern(PatternGrammar)
         /// A grammar element that matches any text up to and including the first occurrence of
         /// these bytes.
         case text(upTo: [UInt8])
@@ -40,6 +41,12 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
     /// Throws if the schema uses an unsupported feature.
     public init(schema: JSONValue, tags: TagNotation) throws(GrammarError) {
         part = .schema(try SchemaGrammar(schema, tags: tags))
+    }
+
+    /// Compiles a regular expression to a grammar for the texts that it matches as a whole. Throws
+    /// if it is invalid, or uses an unsupported feature.
+    public init(pattern: String) throws(GrammarError) {
+        part = .pattern(try PatternGrammar(pattern))
     }
 
     public init(stringLiteral text: String) { self = .literal(text) }
@@ -84,7 +91,7 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
     }
 }
 
-/// An error in compiling a JSON Schema to a grammar for constrained decoding.
+/// An error in compiling a JSON Schema or a regular expression to a grammar.
 public struct GrammarError: Error, Hashable, Sendable, CustomStringConvertible {
     /// An error message that says why a JSON Schema can't be compiled, and where in the schema the
     /// problem is.

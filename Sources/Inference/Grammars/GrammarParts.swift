@@ -10,6 +10,8 @@ extension GrammarProgram {
             let rule = schemaRules[schema.key] ?? append(schema.program, start: schema.start)
             schemaRules[schema.key] = rule
             return add(.call(rule, next: next))
+        case .pattern(let pattern):
+            return add(.call(append(pattern.program, start: pattern.start), next: next))
         case .text(let literal): return text(upTo: literal, next: next)
         case .textWithout(let literal): return text(without: literal, next: next)
         case .sequence(let parts):

@@ -296,3 +296,10 @@ public enum TokenizerError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 }
+
+/// Tokenizers are compared by identity, because a vocabulary is large.
+extension Tokenizer: Hashable {
+    public static func == (left: Tokenizer, right: Tokenizer) -> Bool { left === right }
+
+    public func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+}

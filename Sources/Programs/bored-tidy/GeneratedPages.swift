@@ -1,5 +1,6 @@
 import Commands
 import Foundation
+import Gateway
 import Store
 
 /// The pages of the manual that are made from the program's own tables.
@@ -14,6 +15,7 @@ struct GeneratedPages {
             "docs/reference/commands.md": { CommandReference.page },
             "docs/reference/data-directory.md": { Self.dataDirectory },
             "docs/reference/limits.md": { try LimitsPage(tree: tree).text() },
+            "docs/reference/request-fields.md": { FieldReference.page },
         ]
         return pages.compactMap { path, generate in
             do {

@@ -55,8 +55,12 @@ public struct BatchRequest: Sendable {
     public let method: String
     public let url: String
     public let body: JSONObject
-    /// The hash of the request as it is written. Its result carries it.
+    /// The names of the line's other members, which mean nothing.
+    public let otherNames: [String]
+    /// The hash of what the request says, however it is written. Its result carries it.
     public let digest: BatchDigest
+    /// The hash of the line. It yields the default seed, and the results of older releases carry it.
+    public let textDigest: BatchDigest
     public let location: RowLocation
 
     public init(_ row: TableRow) throws(BatchProblem) {
@@ -90,7 +94,35 @@ public struct BatchRequest: Sendable {
         }
         // Results go to a file, so streaming options are dropped.
         body = JSONObject(whole) { name, _ in name != "stream" && name != "stream_options" }
-        (digest, location) = (BatchDigest(of: row.source), row.location)
+        otherNames = json.object?.keys.filter { !Self.names.contains($0) } ?? []
+        let said = JSONValue.array([
+            customID, .string(method), .string(url),
+            Self.canonical(.object(body), isOrdered: false),
+        ])
+        digest = BatchDigest(of: Array(JSONText.of(said).utf8))
+        (textDigest, location) = (BatchDigest(of: row.source), row.location)
+    }
+
+    private static let names: Set = ["custom_id", "method", "url", "body"]
+    /// The fields within which the order of members never reaches the model. In schemas, it does.
+    private static let unordered: Set = ["messages", "input", "content", "options", "logit_bias"]
+
+    /// A value as it stays when a tool rewrites it: `1.0` is 1, and where their order has no
+    /// meaning, members are sorted and not null.
+    private static func canonical(_ value: JSONValue, isOrdered: Bool) -> JSONValue {
+        if let all = value.array { return .array(all.map { canonical($0, isOrdered: isOrdered) }) }
+        guard let object = value.object else {
+            return value.integer.map { .integer(Int64($0)) } ?? value
+        }
+        var members = Array(zip(object.keys, object.values))
+        if !isOrdered { members = members.filter { $1 != .null }.sorted { $0.0 < $1.0 } }
+        var result = JSONObject()
+        for (name, member) in members {
+            // The input of one of Anthropic's tool calls is rendered as it is written.
+            let isFree = unordered.contains(name) && (name != "input" || member.array != nil)
+            result.add(canonical(member, isOrdered: isOrdered || !isFree), for: name)
+        }
+        return .object(result)
     }
 }
 

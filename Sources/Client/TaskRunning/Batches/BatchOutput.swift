@@ -23,6 +23,8 @@ public final class BatchOutput {
     public private(set) var stored: [BatchDigest: Origin] = [:]
     /// For each line, the request that it completes; nil for a failure or a repetition.
     private var lines: [BatchDigest?] = []
+    /// The requests whose results an older release has written, by the digests of their text.
+    private var renamed: [BatchDigest: BatchDigest] = [:]
     private var byteCount = 0
     private let output: ResumableOutput
     private var lock: FileLock?
@@ -52,10 +54,18 @@ public final class BatchOutput {
         if !isReadOnly, stored.isEmpty { authorship.remove() }
     }
 
+    /// Finds the results that older releases have stored under the text of these requests.
+    public func recognize(_ requests: some Sequence<(digest: BatchDigest, textDigest: BatchDigest)>)
+        throws
+    {
+        for (digest, text) in requests where stored[text] != nil { renamed[text] = digest }
+        if !renamed.isEmpty { try read() }
+    }
+
     /// The requests whose results a node computed unchecked before it was convicted.
     public func recalled(by convictions: Convictions) throws -> Set<BatchDigest> {
         let keys = try authorship.recalled(by: convictions)
-        return Set(keys.compactMap { Self.digest(of: Array(("{\"id\":\"" + $0).utf8)) })
+        return Set(keys.compactMap { digest(of: Array(("{\"id\":\"" + $0).utf8)) })
     }
 
     /// Moves some results of this run or earlier ones to `outdatedPath`, and returns how many there
@@ -81,7 +91,7 @@ public final class BatchOutput {
             }
             // A system crash can leave zero bytes at the end of the file.
             if file.isCutOff ? Self.mayBegin(line.bytes) : line.bytes.first == 0 { break }
-            guard let digest = Self.digest(of: line.bytes) else {
+            guard let digest = digest(of: line.bytes) else {
                 throw OutputError.unusable(
                     "\(path) already exists, and line \(line.number) is not a bored batch result. "
                         + "Use a different --output.")
@@ -151,11 +161,11 @@ public final class BatchOutput {
         line.first == 0 || line.starts(with: start.utf8) || start.utf8.starts(with: line)
     }
 
-    private static func digest(of line: [UInt8]) -> BatchDigest? {
-        guard line.starts(with: start.utf8) else { return nil }
-        let digits = line.dropFirst(start.utf8.count).prefix(16)
+    private func digest(of line: [UInt8]) -> BatchDigest? {
+        guard line.starts(with: Self.start.utf8) else { return nil }
+        let digits = line.dropFirst(Self.start.utf8.count).prefix(16)
         return UInt64(String(decoding: digits, as: UTF8.self), radix: 16)
-            .map { BatchDigest(value: $0) }
+            .map { BatchDigest(value: $0) }.map { renamed[$0] ?? $0 }
     }
 
     /// Nil if the line is damaged, or records a failure.

@@ -76,6 +76,10 @@ final class ServedBatch {
         guard plan.first != nil else {
             throw BatchEnd.failed("empty_file", "The input file has no requests.")
         }
+        if !plan.ignored.isEmpty {
+            let names = plan.ignored.map(\.name).joined(separator: ", ")
+            queue.settings.log("\(batch.id): ignored in its requests: \(names)")
+        }
         var models: [BatchModelName: BatchModel] = [:]
         for (name, request) in plan.models { models[name] = try model(name, line: request.line) }
         batch = try store.change(batch) {
@@ -84,6 +88,8 @@ final class ServedBatch {
             $0.setCounts(total: plan.items.count, completed: 0, failed: 0)
             let name = plan.models.first.flatMap { models[$0.name]?.name }
             $0.fields.set(name.map(JSONValue.string) ?? .null, for: "model")
+            guard !plan.ignored.isEmpty else { return }
+            $0.fields.set(.array(plan.ignored.map { .string($0.name) }), for: "ignored_fields")
         }
         repeat { try run(plan, with: models) } while try recall()
         batch = try store.change(batch) {

@@ -20,7 +20,8 @@ public struct BatchPlan {
 
     public let input: BatchInput
     /// Each request in input order, with its index in `targets` if it runs a model.
-    public private(set) var items: [(digest: BatchDigest, target: Int?)] = []
+    public private(set) var items: [(digest: BatchDigest, textDigest: BatchDigest, target: Int?)] =
+        []
     public private(set) var targets: [BatchTarget] = []
     /// The models in the order of their appearance, each with the first request that names it.
     public private(set) var models: [(name: BatchModelName, request: RowLocation)] = []
@@ -29,6 +30,8 @@ public struct BatchPlan {
     public private(set) var invalid = Problems()
     /// The requests whose bodies the API rejects. Each gets its error as its result.
     public private(set) var rejected = Problems()
+    /// The first few fields that have no effect, each with the first request and the number of all.
+    public private(set) var ignored: [(name: String, first: RowLocation, count: Int)] = []
 
     /// Reads the whole input.
     ///
@@ -67,14 +70,26 @@ public struct BatchPlan {
                         "The url \(quoted(request.url)) is not the batch's endpoint, \(endpoint).")
                 }
                 first = first ?? request
-                items.append((request.digest, target(of: request, replacement)))
+                items.append((request.digest, request.textDigest, target(of: request, replacement)))
             } catch { invalid.add(error) }
+        }
+    }
+
+    private mutating func note(ignored names: [String], in request: BatchRequest) {
+        for name in names {
+            if let index = ignored.firstIndex(where: { $0.name == name }) {
+                ignored[index].count += 1
+            } else if ignored.count < Limits.ignoredFieldCount {
+                ignored.append((name, request.location, 1))
+            }
         }
     }
 
     private mutating func target(of request: BatchRequest, _ replacement: BatchModelName?) -> Int? {
         let work: BatchWork
-        do { work = try BatchWork(request) } catch {
+        let outside = request.otherNames.prefix(Limits.ignoredFieldCount)
+        note(ignored: outside.map { Gateway.printable(field: $0) + " outside body" }, in: request)
+        do { work = try BatchWork(request) { note(ignored: $0, in: request) } } catch {
             rejected.add(BatchProblem(request.location, "invalid_request", error.message))
             return nil
         }

@@ -132,7 +132,7 @@ public final class BatchRunner {
     private func nextItem() throws -> BatchItem? {
         while readCount < isDone.count {
             guard let row = try table.next(), let request = try? BatchRequest(row),
-                request.digest == plan.items[readCount].digest
+                request.textDigest == plan.items[readCount].textDigest
             else { throw OutputError.inputChanged }
             readCount += 1
             if !isDone[readCount - 1] { return BatchItem(number: readCount - 1, request: request) }

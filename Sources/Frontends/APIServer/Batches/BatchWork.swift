@@ -13,20 +13,24 @@ enum BatchWork {
 
     /// Parses a request as if it had come over HTTP. One without a seed gets a seed from its text,
     /// so the same line yields the same response in every run.
-    init(_ request: BatchRequest) throws(GatewayError) {
+    ///
+    /// - Parameter onIgnored: Gets the names of the fields that have no effect.
+    init(_ request: BatchRequest, onIgnored: ([String]) -> Void = { _ in }) throws(GatewayError) {
         let call = GatewayCall(
             method: request.method, path: request.url,
             body: Array(JSONText.of(.object(request.body)).utf8),
-            drawnSeed: request.digest.value >> 16, identifier: request.digest.text,
+            drawnSeed: request.textDigest.value >> 16, identifier: request.textDigest.text,
             secondsSince1970: Int(SystemClock.wallSeconds()))
-        switch try Gateway.action(for: call) {
+        let parsed = try Gateway.parse(call)
+        onIgnored(parsed.ignoredFields)
+        switch parsed.action {
         case .answer(var asked, let writer):
             (asked.isBackground, asked.byteCount) = (true, call.body.count)
             self = .answer(asked, writer)
         case .embed(let texts, let reply): self = .sequence(.embed(texts, reply: reply))
         case .rerank(let pairs, let reply): self = .sequence(.rerank(pairs, reply: reply))
         case .reply(let reply): self = .reply(reply)
-        case .countTokens, .models, .load:
+        case .tokenize, .models, .load:
             throw GatewayError(.invalidRequest, "\(request.url) is not supported in batches.")
         }
     }

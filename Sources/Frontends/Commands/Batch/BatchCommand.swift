@@ -57,6 +57,7 @@ enum BatchCommand: Command {
         answering.runBatches(as: "batch \(Files.realPath(path))")
         let plan = try BatchPlan(input, replacement: BatchModelName(chosenIn: answering))
         try preview(plan, named: settings.operands.count == 1 ? settings.operands[0] : "The input")
+        try output.recognize(plan.items.lazy.map { ($0.digest, $0.textDigest) })
         let service = try AnswerService(answering)
         defer { service.finish(waitsForWorkers: false) }
         let watch = try BatchWatch(listed)
@@ -109,5 +110,11 @@ enum BatchCommand: Command {
         let text = JSONText.of(.object(first.body), isSpaced: true)
         Console.note(
             "\(ItemPreview("request", at: first.location, remark: "to \(first.url)", text: text))")
+        for (name, first, count) in plan.ignored {
+            let hint = nearest(to: name, among: FieldRule.honoredNames.filter { $0 != name })
+            Console.note(
+                "(the field \(name) is ignored in \(counted(count, "request")), first on \(first)"
+                    + (hint.map { ". Did you mean \($0)?)" } ?? ")"))
+        }
     }
 }

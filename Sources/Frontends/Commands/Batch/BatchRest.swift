@@ -70,7 +70,7 @@ struct BatchRest {
     /// The models with a request that has no result under their name. The others may be gone.
     private var neededModels: Set<BatchModelName> {
         var needed: Set<BatchModelName> = []
-        for case (let digest, let index?) in plan.items {
+        for case (let digest, _, let index?) in plan.items {
             let (name, origin) = (plan.targets[index].model, output.stored[digest])
             if origin == nil || !name.text.isEmpty && origin?.model != name.text {
                 needed.insert(name)
@@ -83,8 +83,8 @@ struct BatchRest {
         let current = plan.targets.map { target in
             models[target.model].map { ($0, target.fingerprint(with: $0, settings)) }
         }
-        var cause = "are for lines that are gone or have changed, if only in spacing"
-        for (digest, index) in plan.items {
+        var cause = "are for requests that are gone or have changed"
+        for (digest, _, index) in plan.items {
             guard let origin = output.stored[digest] else { continue }
             if let index, let (model, fingerprint) = current[index] {
                 let hasName = origin.model ?? model.name == model.name

@@ -5,8 +5,9 @@ import Primitives
 /// The Anthropic-compatible Messages API, used by Anthropic's SDKs and the coding agents built on
 /// them.
 enum Anthropic {
-    static func messages(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func messages(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         let (request, chat) = try request(fields, call)
         let isStream = try fields.bool("stream") ?? false
         let thinking = try fields.object("thinking")?.string("type") ?? "disabled"
@@ -24,11 +25,13 @@ enum Anthropic {
             || lists.contains { $0?.array?.contains { $0["cache_control"]?.object != nil } == true }
     }
 
-    static func countTokens(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let (request, _) = try request(try RequestFields(call.body), call)
-        return .countTokens(request) { count in
+    static func countTokens(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
+        let (request, _) = try request(fields, call)
+        return .tokenize(request) { tokens in
             var line = JSONLine()
-            line.add("input_tokens", count)
+            line.add("input_tokens", tokens.ids.count)
             return GatewayReply(body: line.text)
         }
     }
@@ -63,22 +66,16 @@ enum Anthropic {
     private static func request(
         _ fields: RequestFields, _ call: GatewayCall
     ) throws(GatewayError) -> (AnswerRequest, Chat) {
-        let refused = [
-            ("container", "this server has no containers"),
-            ("mcp_servers", "connect to them from the client and pass their tools in 'tools'"),
-        ]
-        for (name, advice) in refused where fields[name] != nil && fields[name] != .array([]) {
-            throw .unsupported(name, advice)
-        }
         var chat = try AnthropicMessages.read(fields, tools: tools(fields))
         chat.continuesAnswer = chat.hasBegunAnswer
         try readToolChoice(fields, into: &chat)
         try readThinking(fields, into: &chat)
+        try readContextEdits(fields, into: &chat)
         var request = try fields.request(
-            model: try fields.string("model") ?? "", [.chat(chat)], drawnSeed: call.drawnSeed)
-        request.maximumTokenCount = try fields.ceiling("max_tokens", least: 0)
+            model: try fields.string("model") ?? "", [.chat(chat)],
+            tokenLimit: try fields.tokenLimit("max_tokens", least: 0), form: try form(fields),
+            drawnSeed: call.drawnSeed)
         request.stopStrings = try fields.stopStrings("stop_sequences")
-        request.form = try form(fields)
         return (request, chat)
     }
 
@@ -100,7 +97,7 @@ enum Anthropic {
     private static func readThinking(
         _ fields: RequestFields, into chat: inout Chat
     ) throws(GatewayError) {
-        chat.variables = try fields.templateVariables()
+        try fields.readTemplateSettings(into: &chat)
         switch try fields.object("thinking")?.string("type") {
         case "enabled", "adaptive": chat.variables.add(.bool(true), for: "enable_thinking")
         case "disabled": chat.variables.add(.bool(false), for: "enable_thinking")
@@ -108,6 +105,19 @@ enum Anthropic {
         }
         if let effort = try fields.object("output_config")?.string("effort") {
             chat.variables.add(.string(effort), for: "reasoning_effort")
+        }
+    }
+
+    /// Parses `context_management`, of whose edits only the one that clears reasoning is supported.
+    private static func readContextEdits(
+        _ fields: RequestFields, into chat: inout Chat
+    ) throws(GatewayError) {
+        for edit in try fields.object("context_management")?.objects("edits") ?? [] {
+            guard try edit.string("type")?.hasPrefix("clear_thinking") == true else {
+                throw .unsupported(edit.fullName("type"), "shorten the history in the client")
+            }
+            let keep = edit["keep"]
+            chat.keepsThoughts = (keep?["type"] ?? keep)?.string == "all"
         }
     }
 

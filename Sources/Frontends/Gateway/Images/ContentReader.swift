@@ -74,7 +74,7 @@ struct ContentReader {
     mutating func listedImages(
         _ fields: RequestFields, by author: Author
     ) throws(GatewayError) -> [MessageContent] {
-        guard OllamaRequest.isFilled(fields["images"]), let value = fields["images"] else {
+        guard fields.isOn("images"), let value = fields["images"] else {
             return []
         }
         var contents: [MessageContent] = []

@@ -22,16 +22,16 @@ enum LargeBody {
     /// Parses an API request, unless its body is too large apart from its images.
     static func parse(
         _ call: GatewayCall, with parse: Gateway.Parser
-    ) throws(GatewayError) -> GatewayAction {
+    ) throws(GatewayError) -> ParsedCall {
         guard call.body.count > Limits.textBodyByteCount else { return try parse(call) }
         guard isMostlyData(call.body) else { throw error }
-        let action = try parse(call)
-        switch action {
-        case .answer(let request, _), .countTokens(let request, _):
+        let parsed = try parse(call)
+        switch parsed.action {
+        case .answer(let request, _), .tokenize(let request, _, _):
             guard case .chat(let chat) = request.prompts.first,
                 chat.textByteCount <= Limits.textBodyByteCount
             else { throw error }
-            return action
+            return parsed
         default: throw error
         }
     }

@@ -12,8 +12,9 @@ enum Ollama {
 
     // MARK: answers
 
-    static func chat(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func chat(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         let turns = try OllamaRequest.turns(fields)
         guard !turns.isEmpty else { return try load(fields, call, .chat) }
         var chat = turns.chat
@@ -22,20 +23,11 @@ enum Ollama {
         return try answer(chat, fields, call, .chat)
     }
 
-    static func generate(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func generate(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         if let suffix = try fields.string("suffix"), !suffix.isEmpty {
             return try fill(before: suffix, fields, call)
-        }
-        let refused = [
-            (
-                "template",
-                "use bored serve --chat-template, or send a formatted prompt with 'raw': true"
-            ),
-            ("context", "send the conversation to /api/chat"),
-        ]
-        for (name, advice) in refused where OllamaRequest.isFilled(fields[name]) {
-            throw .unsupported(name, advice)
         }
         var turns = Turns()
         let images = try turns.reader.listedImages(fields, by: .participant)
@@ -63,7 +55,7 @@ enum Ollama {
         _ chat: Chat, _ fields: RequestFields, _ call: GatewayCall, _ kind: OllamaWriter.Kind
     ) throws(GatewayError) -> GatewayAction {
         var chat = chat
-        chat.variables = try OllamaRequest.variables(fields)
+        try OllamaRequest.readThinking(fields, into: &chat)
         let request = try OllamaRequest.read(fields, .chat(chat), call)
         let isStream = try fields.bool("stream") ?? true
         return .answer(request, OllamaWriter(call, chat, request, kind, isStream: isStream))
@@ -89,8 +81,10 @@ enum Ollama {
 
     /// Handles Ollama's `/api/pull`, which clients call when they can't find a model. It downloads
     /// nothing, and succeeds only if the model is already available.
-    static func pull(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let name = try managedModel(in: call.body)
+    static func pull(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
+        let name = try OllamaRequest.modelName(fields)
         return .models { models throws(GatewayError) in
             guard (try? ModelTraits.named(name, in: models)) != nil else {
                 throw GatewayError(
@@ -104,8 +98,9 @@ enum Ollama {
 
     // MARK: embeddings
 
-    static func embed(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func embed(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         let input = try fields.required("input", fields["input"])
         let texts = (input.array ?? [input]).compactMap(\.string)
         guard texts.count == input.array?.count ?? 1 else {
@@ -125,8 +120,9 @@ enum Ollama {
     }
 
     /// Handles Ollama's legacy `/api/embeddings` endpoint, which embeds a single string.
-    static func embeddings(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func embeddings(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         let prompt = try fields.required("prompt", fields.string("prompt"))
         let request = EmbeddingRequest(
             model: try OllamaRequest.modelName(fields), texts: [prompt], cutsLongTexts: true)

@@ -31,13 +31,15 @@ extension Ollama {
         }
     }
 
-    /// The model that a request shows, pulls or deletes.
+    /// The model that a request deletes.
     static func managedModel(in body: [UInt8]) throws(GatewayError) -> String {
         try OllamaRequest.modelName(RequestFields(body))
     }
 
-    static func show(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let name = try managedModel(in: call.body)
+    static func show(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
+        let name = try OllamaRequest.modelName(fields)
         let time = UTCTime(unixSeconds: call.secondsSince1970).timestamp
         return .models(describing: name) { models throws(GatewayError) in
             let model = try ModelTraits.named(name, in: models)
@@ -48,7 +50,9 @@ extension Ollama {
             var line = JSONLine()
             line.add("modelfile", "FROM " + model.name)
             line.add("parameters", model.advisedSampling.lines)
-            line.add("template", model.chatTemplate ?? "")
+            // Continue sends a suffix only if the template names it as Ollama's do.
+            let comment = model.acceptsSuffix ? "{#- Requests may have a .Suffix #}" : ""
+            line.add("template", (model.chatTemplate ?? "") + comment)
             line.add("details", OllamaModels.details)
             line.add("model_info", information)
             line.add("capabilities", capabilities(of: model))
@@ -57,12 +61,12 @@ extension Ollama {
         }
     }
 
-    /// What a model can do, in the words of Ollama's API. Reasoning is known only once the chat
-    /// template has been loaded, which lists of models don't do.
+    /// What a model can do, in the words of Ollama's API. Reasoning and insertion are known only
+    /// once the tokenizer has been loaded, which lists of models don't do.
     private static func capabilities(of model: ModelTraits) -> [String] {
         guard model.generatesText else { return [model.isReranker ? "rerank" : "embedding"] }
         return ["completion", "tools"] + (model.thinks ? ["thinking"] : [])
-            + (model.acceptsImages ? ["vision"] : [])
+            + (model.acceptsImages ? ["vision"] : []) + (model.acceptsSuffix ? ["insert"] : [])
     }
 
     private static func list(

@@ -8,18 +8,19 @@ enum OllamaRequest {
     static func read(
         _ fields: RequestFields, _ prompt: AnswerRequest.Prompt, _ call: GatewayCall
     ) throws(GatewayError) -> AnswerRequest {
-        let options = try RequestFields(fields["options"] ?? .members([:]), named: "options")
+        let none = try RequestFields(.members([:]), named: "options")
+        let options = try fields.object("options") ?? none
+        // -1 means no limit, and -2 means until the context is full.
+        let limit = try options.integer("num_predict", in: -2 ... .max).flatMap {
+            $0 > 0 ? $0 : nil
+        }
         var request = try options.request(
-            model: try modelName(fields), [prompt], drawnSeed: call.drawnSeed)
+            model: try modelName(fields), [prompt], tokenLimit: limit, form: try form(fields),
+            drawnSeed: call.drawnSeed)
         request.keepSeconds = keepSeconds(fields)
         request.wantsRecord = try fields.bool("record") ?? request.wantsRecord
         request.cutsLongChats = try fields.bool("truncate") ?? true
-        // -1 means no limit, and -2 means until the context is full.
-        if let count = try options.integer("num_predict", in: -2 ... .max), count > 0 {
-            request.maximumTokenCount = count
-        }
         request.stopStrings = try options.stopStrings("stop")
-        request.form = try form(fields)
         if try fields.bool("logprobs") ?? false {
             request.likelihoodCount =
                 try fields.integer("top_logprobs", in: 0...Limits.likelihoodCount) ?? 0
@@ -52,12 +53,11 @@ enum OllamaRequest {
 
     /// Converts an Ollama request's `think` field (a Boolean or a reasoning effort level) to chat
     /// template variables.
-    static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
-        var variables = try fields.templateVariables()
-        guard let think = fields["think"] else { return variables }
-        variables.add(.bool(think.bool ?? true), for: "enable_thinking")
-        if think.string != nil { variables.add(think, for: "reasoning_effort") }
-        return variables
+    static func readThinking(_ fields: RequestFields, into chat: inout Chat) throws(GatewayError) {
+        try fields.readTemplateSettings(into: &chat)
+        guard let think = fields["think"] else { return }
+        chat.variables.add(.bool(think.bool ?? true), for: "enable_thinking")
+        if think.string != nil { chat.variables.add(think, for: "reasoning_effort") }
     }
 
     static func turns(_ fields: RequestFields) throws(GatewayError) -> Turns {
@@ -125,12 +125,5 @@ enum OllamaRequest {
             (rest, sum) = (rest[unit.endIndex...], sum + number * scale)
         } while !rest.isEmpty
         return text.hasPrefix("-") ? -sum : sum
-    }
-
-    /// Whether a field of an Ollama request is set. Clients send empty strings and arrays to mean
-    /// "none".
-    static func isFilled(_ value: JSONValue?) -> Bool {
-        guard let value else { return false }
-        return value.string != "" && value.array != []
     }
 }

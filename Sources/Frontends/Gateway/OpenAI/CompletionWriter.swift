@@ -6,8 +6,9 @@ import JSON
 struct CompletionWriter: AnswerWriter {
     private var body: OpenAIBody
     private let echoes: Bool
+    /// False if the client only wants its prompt echoed, with no generated text.
     private let hasAnswer: Bool
-    private let hasLikelihoods: Bool
+    private var details: TokenDetails
     private let prompts: [AnswerRequest.Prompt]
     private let answersPerPrompt: Int
     /// Whether echoing the prompt (OpenAI's `echo` option) must wait until the logprobs of the
@@ -23,31 +24,28 @@ struct CompletionWriter: AnswerWriter {
     }
 
     /// Creates a writer for the response to an OpenAI text completion request.
-    ///
-    /// - Parameters:
-    ///   - hasAnswer: false if the client only wants its prompt echoed, with no generated text.
-    ///   - hasLikelihoods: whether the client requested logprobs.
     init(
-        _ call: GatewayCall, _ request: AnswerRequest, isStream: Bool, includesUsage: Bool,
-        echoes: Bool, hasAnswer: Bool, hasLikelihoods: Bool
+        _ call: GatewayCall, _ request: AnswerRequest, _ details: TokenDetails, isStream: Bool,
+        includesUsage: Bool, echoes: Bool
     ) {
         body = OpenAIBody(
             call, idPrefix: "cmpl-", object: "text_completion", isStream: isStream,
             includesUsage: includesUsage)
         body.requestedName = request.model
         self.echoes = echoes
-        self.hasAnswer = hasAnswer
-        self.hasLikelihoods = hasLikelihoods
+        (hasAnswer, self.details) = (request.maximumTokenCount != 0, details)
         prompts = request.prompts
         answersPerPrompt = request.answerCount
         answers = Array(repeating: Answer(), count: prompts.count * answersPerPrompt)
         waitsForPrompt = request.wantsPromptLikelihoods
     }
 
+    private var hasLikelihoods: Bool { details.logprobCount != nil }
     var isStream: Bool { body.isStream }
     var contentType: String { body.contentType }
 
     mutating func write(_ event: AnswerEvent) -> String {
+        details.note(event)
         switch event {
         case .began(let answer, let beginning):
             (body.model, body.variant) = (beginning.model, beginning.variant)
@@ -79,7 +77,8 @@ struct CompletionWriter: AnswerWriter {
 
     mutating func finish() -> String {
         guard !isStream else { return body.end }
-        var line = body.whole(answers.indices.map { choice($0, reason: reason(of: $0)) })
+        let choices = answers.indices.map { choice($0, reason: reason(of: $0)) }
+        var line = body.whole(choices)
         line.addVerification(of: answers.map(\.end))
         return line.text
     }
@@ -93,7 +92,7 @@ struct CompletionWriter: AnswerWriter {
         _ text: String?, _ reports: [TokenReport], to answer: Int
     ) -> String {
         answers[answer].text += text ?? ""
-        if hasLikelihoods { answers[answer].likelihoods.add(reports) }
+        answers[answer].likelihoods.add(details.logprobs(reports), byID: details.namesByID)
         let isEmpty = answers[answer].text.isEmpty
         guard isStream, !isEmpty || hasLikelihoods && !reports.isEmpty else { return "" }
         return chunk(answer)
@@ -104,18 +103,21 @@ struct CompletionWriter: AnswerWriter {
             answers[answer].text = ""
             answers[answer].likelihoods.removeAll()
         }
-        return body.chunk(choice(answer, reason: reason)) {
+        let choice = choice(answer, reason: reason)
+        return body.chunk(choice, usage: details.usage(of: answer)) {
             $0.addVerification(of: [answers[answer].end])
         }
     }
 
-    private func choice(_ answer: Int, reason: String?) -> JSONLine {
+    private mutating func choice(_ answer: Int, reason: String?) -> JSONLine {
         var choice = JSONLine()
         choice.add("text", answers[answer].text)
         choice.add("index", answer)
         let likelihoods = answers[answer].likelihoods
         choice.add("logprobs", raw: hasLikelihoods ? likelihoods.line.text : "null")
         choice.add("finish_reason", raw: reason.map(JSONText.quoted) ?? "null")
+        details.addIDs(of: answer, to: &choice)
+        details.addPrompt(of: answer, to: &choice)
         return choice
     }
 
@@ -136,11 +138,11 @@ struct CompletionLogprobs: Sendable {
     /// The character offset of the next token in a completion's text, reported in `text_offset`.
     private var offset = 0
 
-    mutating func add(_ reports: [TokenReport]) {
+    mutating func add(_ reports: [TokenReport], byID: Bool) {
         for report in reports {
-            tokens.append(OpenAI.tokenText(report.chosen.bytes))
+            tokens.append(OpenAI.name(of: report.chosen, byID: byID))
             own.append(OpenAI.number(report.chosen.logProbability))
-            best.append(Self.best(report))
+            best.append(Self.best(report, byID: byID))
             offsets.append(offset)
             offset += report.chosen.bytes.filter { $0 & 0xC0 != 0x80 }.count
         }
@@ -154,12 +156,12 @@ struct CompletionLogprobs: Sendable {
 
     /// Serializes one position's most likely tokens for `top_logprobs`. The sampled token is always
     /// included, because clients compare it with the others.
-    private static func best(_ report: TokenReport) -> String {
+    private static func best(_ report: TokenReport, byID: Bool) -> String {
         guard report.chosen.logProbability != nil else { return "null" }
         var line = JSONLine()
         var names: Set<String> = []
         for candidate in report.best + [report.chosen] {
-            let name = OpenAI.tokenText(candidate.bytes)
+            let name = OpenAI.name(of: candidate, byID: byID)
             guard names.insert(name).inserted else { continue }
             line.add(name, raw: OpenAI.number(candidate.logProbability))
         }

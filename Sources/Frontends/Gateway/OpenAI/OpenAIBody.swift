@@ -40,10 +40,10 @@ struct OpenAIBody: Sendable {
 
     /// Serializes one chunk of a streamed OpenAI response as a server-sent event. `change` can add
     /// nonstandard fields.
-    func chunk(_ choice: JSONLine, change: (inout JSONLine) -> Void = { _ in }) -> String {
+    func chunk(_ choice: JSONLine, usage: JSONLine?, change: (inout JSONLine) -> Void) -> String {
         var line = heading
         line.add("choices", [choice])
-        if includesUsage { line.add("usage", raw: "null") }
+        if includesUsage { line.add("usage", raw: usage?.text ?? "null") }
         change(&line)
         return event(line)
     }

@@ -7,7 +7,7 @@ struct OpenAIChatWriter: AnswerWriter {
     private let chat: Chat
     private let form: ResponseFormat
     private let identifier: String
-    private let hasReports: Bool
+    private var details: TokenDetails
     private var answers: [Answer]
     private var seed: UInt64?
 
@@ -27,8 +27,8 @@ struct OpenAIChatWriter: AnswerWriter {
     }
 
     init(
-        _ call: GatewayCall, _ request: AnswerRequest, _ chat: Chat, isStream: Bool,
-        includesUsage: Bool
+        _ call: GatewayCall, _ request: AnswerRequest, _ chat: Chat, _ details: TokenDetails,
+        isStream: Bool, includesUsage: Bool
     ) {
         body = OpenAIBody(
             call, idPrefix: "chatcmpl-",
@@ -38,7 +38,7 @@ struct OpenAIChatWriter: AnswerWriter {
         self.chat = chat
         form = request.form
         identifier = call.identifier
-        hasReports = request.likelihoodCount != nil
+        self.details = details
         answers = Array(repeating: Answer(), count: request.answerCount)
     }
 
@@ -46,12 +46,13 @@ struct OpenAIChatWriter: AnswerWriter {
     var contentType: String { body.contentType }
 
     mutating func write(_ event: AnswerEvent) -> String {
+        details.note(event)
         switch event {
         case .began(let answer, let beginning): return begin(answer, beginning)
         case .prompt, .chain, .notice, .reading: return ""
         case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(let answer, let text, let reports):
-            answers[answer].reports += reports
+            answers[answer].reports += details.logprobs(reports)
             let pieces = answers[answer].reader?.read(text) ?? []
             return write(pieces, of: answer)
         case .repaired(let answer):
@@ -85,7 +86,11 @@ struct OpenAIChatWriter: AnswerWriter {
         var delta = JSONLine()
         delta.add("role", "assistant")
         delta.add("content", "")
-        return chunk(answer, delta) { $0.add("seed", raw: "\(beginning.seed)") }
+        var prompt = details
+        return chunk(answer, delta) { line in
+            line.add("seed", raw: "\(beginning.seed)")
+            prompt.addPrompt(of: answer, to: &line)
+        }
     }
 
     // MARK: the stream
@@ -143,7 +148,8 @@ struct OpenAIChatWriter: AnswerWriter {
         choice.add("delta", delta)
         choice.add("logprobs", raw: takeReports(of: answer))
         choice.add("finish_reason", raw: reason.map(JSONText.quoted) ?? "null")
-        return body.chunk(choice, change: change)
+        details.addIDs(of: answer, to: &choice)
+        return body.chunk(choice, usage: details.usage(of: answer), change: change)
     }
 
     private mutating func lastChunk(of answer: Int) -> String {
@@ -172,10 +178,12 @@ struct OpenAIChatWriter: AnswerWriter {
     /// Serializes and clears a chat response's unsent logprobs. Returns JSON `null` if there are
     /// none or the client requested none.
     private mutating func takeReports(of answer: Int) -> String {
-        guard hasReports, !answers[answer].reports.isEmpty else { return "null" }
+        guard !answers[answer].reports.isEmpty else { return "null" }
         defer { answers[answer].reports = [] }
         var line = JSONLine()
-        line.add("content", answers[answer].reports.map(OpenAI.chatReport))
+        line.add(
+            "content",
+            answers[answer].reports.map { OpenAI.chatReport($0, byID: details.namesByID) })
         line.add("refusal", raw: "null")
         return line.text
     }
@@ -191,10 +199,12 @@ struct OpenAIChatWriter: AnswerWriter {
             choice.add("message", message(index))
             choice.add("logprobs", raw: copy.takeReports(of: index))
             choice.add("finish_reason", reason(of: answers[index]))
+            copy.details.addIDs(of: index, to: &choice)
             choices.append(choice)
         }
         var line = body.whole(choices)
         if let seed { line.add("seed", raw: "\(seed)") }
+        copy.details.addPrompt(of: 0, to: &line)
         if answers.contains(where: \.wasRepaired) { line.add("mended", true) }
         line.addVerification(of: answers.map(\.end))
         return line.text

@@ -4,8 +4,9 @@ import Primitives
 
 /// The OpenAI-compatible embeddings endpoint, `/v1/embeddings`.
 extension OpenAI {
-    static func embeddings(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func embeddings(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         var request = EmbeddingRequest(
             model: try fields.string("model") ?? "", texts: try texts(fields),
             dimensionCount: try fields.integer("dimensions", in: 1 ... .max))

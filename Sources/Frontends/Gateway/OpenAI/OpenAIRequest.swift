@@ -4,15 +4,18 @@ import Primitives
 
 /// Parsing shared by OpenAI's chat and text completion requests.
 extension OpenAI {
-    /// Builds a generation request from the fields that OpenAI's chat and text completions share:
-    /// the model, sampling settings, `n` and `stop`.
+    /// Builds a generation request from the fields that the completions of OpenAI and llama.cpp
+    /// share.
     static func request(
-        _ fields: RequestFields, _ prompts: [AnswerRequest.Prompt], _ call: GatewayCall
+        _ fields: RequestFields, _ prompts: [AnswerRequest.Prompt], tokenLimit: Int?,
+        _ call: GatewayCall
     ) throws(GatewayError) -> AnswerRequest {
         var request = try fields.request(
-            model: try fields.string("model") ?? "", prompts, drawnSeed: call.drawnSeed)
+            model: try fields.string("model") ?? "", prompts, tokenLimit: tokenLimit,
+            form: try form(fields), drawnSeed: call.drawnSeed)
         let limit = Limits.answersPerRequest
-        request.answerCount = try fields.integer("n", in: 1...limit) ?? 1
+        let count = try fields.integer("n", in: 1...limit)
+        request.answerCount = try fields.integer("n_cmpl", in: 1...limit) ?? count ?? 1
         guard request.answerCount * prompts.count <= limit else {
             throw fields.wrong("n", "A request can generate at most \(limit) completions.")
         }
@@ -33,24 +36,30 @@ extension OpenAI {
 
 /// The OpenAI-compatible chat completions endpoint, `/v1/chat/completions`.
 extension OpenAI {
-    static func chat(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
-        try refuseUnsupported(fields)
-        var chat = try ChatMessages.read(fields)
-        try ToolFields.read(fields, into: &chat)
-        chat.variables = try variables(fields)
-        chat.continuesAnswer = try continuesAnswer(chat, fields)
-        var request = try request(fields, [.chat(chat)], call)
-        for name in ["n_predict", "max_tokens", "max_completion_tokens"] {
-            let ceiling = try fields.ceiling(name)
-            request.maximumTokenCount = ceiling ?? request.maximumTokenCount
-        }
-        request.form = try form(fields)
-        request.likelihoodCount = try likelihoodCount(fields)
+    static func chat(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
+        var (request, chat) = try chatRequest(fields, call)
+        let details = try TokenDetails(fields, logprobCount: try likelihoodCount(fields), &request)
         let (isStream, includesUsage) = try stream(fields)
         let writer = OpenAIChatWriter(
-            call, request, chat, isStream: isStream, includesUsage: includesUsage)
+            call, request, chat, details, isStream: isStream, includesUsage: includesUsage)
         return .answer(request, writer)
+    }
+
+    static func chatRequest(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> (AnswerRequest, Chat)
+    {
+        var chat = try ChatMessages.read(fields)
+        try ToolFields.read(fields, into: &chat)
+        try fields.readTemplateSettings(into: &chat)
+        try readReasoning(fields, into: &chat.variables)
+        chat.continuesAnswer = try continuesAnswer(chat, fields)
+        if !chat.continuesAnswer, try fields.bool("add_generation_prompt") == false {
+            chat.variables.set(.bool(false), for: "add_generation_prompt")
+        }
+        let limit = try fields.tokenLimit("max_completion_tokens", least: 1)
+        return (try request(fields, [.chat(chat)], tokenLimit: limit, call), chat)
     }
 
     /// Whether the model should continue a chat's final assistant message instead of starting a new
@@ -70,22 +79,6 @@ extension OpenAI {
         return chat.hasBegunAnswer && isContinued ?? !(isNew ?? false)
     }
 
-    private static func refuseUnsupported(_ fields: RequestFields) throws(GatewayError) {
-        let refused = [
-            ("audio", "only text output is available"),
-            ("functions", "use 'tools' instead"),
-            ("function_call", "use 'tool_choice' instead"),
-            ("moderation", "this server does no moderation"),
-            ("web_search_options", "this server can't search the web; provide a tool that does"),
-        ]
-        for (name, advice) in refused where fields[name] != nil {
-            throw .unsupported(name, advice)
-        }
-        for modality in try fields.array("modalities") ?? [] where modality.string != "text" {
-            throw .unsupported("modalities", "only text output is available")
-        }
-    }
-
     /// The number of alternative tokens that a chat request wants reported per position
     /// (`top_logprobs`), or nil if it does not enable `logprobs`.
     private static func likelihoodCount(_ fields: RequestFields) throws(GatewayError) -> Int? {
@@ -99,25 +92,25 @@ extension OpenAI {
         return count ?? 0
     }
 
-    /// Collects optional chat template variables from an OpenAI chat request. Reasoning effort and
+    /// Converts an OpenAI request's settings for reasoning to chat template variables. Effort and
     /// verbosity are only hints to the model.
-    private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
-        var variables = try fields.templateVariables()
+    static func readReasoning(_ fields: RequestFields, into variables: inout JSONObject)
+        throws(GatewayError)
+    {
         // Different services spell the reasoning switch differently.
         let type = try fields.object("thinking")?.string("type")
         let isOn = try fields.object("reasoning")?.bool("enabled") ?? type.map { $0 != "disabled" }
         if let isOn = try fields.bool("enable_thinking") ?? isOn {
             variables.add(.bool(isOn), for: "enable_thinking")
         }
-        if let effort = try fields.object("reasoning")?.string("effort") {
+        let flat = try fields.string("reasoning_effort")
+        if let effort = try fields.object("reasoning")?.string("effort") ?? flat {
             variables.add(.string(effort), for: "reasoning_effort")
+            if effort == "none" { variables.add(.bool(false), for: "enable_thinking") }
         }
-        for name in ["reasoning_effort", "verbosity"] {
-            guard let value = try fields.string(name) else { continue }
-            variables.add(.string(value), for: name)
-            if value == "none" { variables.add(.bool(false), for: "enable_thinking") }
+        if let verbosity = try fields.string("verbosity") {
+            variables.add(.string(verbosity), for: "verbosity")
         }
-        return variables
     }
 }
 
@@ -126,30 +119,29 @@ extension OpenAI {
     /// The default `max_tokens` for text completions in OpenAI's specification.
     private static let usualTokenCount = 16
 
-    static func completions(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func completions(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         let prompts = try withSuffix(prompts(fields), fields)
-        var request = try request(fields, prompts, call)
+        // Zero tokens requests only the echo.
+        let count = try fields.tokenLimit("max_tokens", least: 0) ?? usualTokenCount
+        var request = try request(fields, prompts, tokenLimit: count, call)
         if let count = try fields.integer("best_of", in: 1 ... .max), count != request.answerCount {
             throw .unsupported("best_of", "request 'n' completions and choose one")
         }
-        // Zero tokens requests only the echo.
-        let count = try fields.ceiling("max_tokens", least: 0) ?? usualTokenCount
-        request.maximumTokenCount = count
-        request.form = try form(fields)
         let echoes = try fields.bool("echo") ?? false
         let likelihoodCount = try fields.integer("logprobs", in: 0...Limits.likelihoodCount)
-        request.likelihoodCount = likelihoodCount
+        let details = try TokenDetails(fields, logprobCount: likelihoodCount, &request)
         // Echoing token IDs needs their reports, which carry the text.
         let hasTokens = prompts.contains { if case .tokens = $0 { true } else { false } }
         if echoes, hasTokens || likelihoodCount != nil {
             request.wantsPromptLikelihoods = true
-            request.likelihoodCount = likelihoodCount ?? 0
+            request.likelihoodCount = request.likelihoodCount ?? 0
         }
         let (isStream, includesUsage) = try stream(fields)
         let writer = CompletionWriter(
-            call, request, isStream: isStream, includesUsage: includesUsage, echoes: echoes,
-            hasAnswer: count > 0, hasLikelihoods: likelihoodCount != nil)
+            call, request, details, isStream: isStream, includesUsage: includesUsage,
+            echoes: echoes)
         return .answer(request, writer)
     }
 
@@ -170,7 +162,7 @@ extension OpenAI {
     }
 
     /// Parses a text completion request's `prompt`: a string, token IDs, or an array of either.
-    private static func prompts(
+    static func prompts(
         _ fields: RequestFields
     ) throws(GatewayError) -> [AnswerRequest.Prompt] {
         let value = try fields.required("prompt", fields["prompt"])
@@ -178,22 +170,17 @@ extension OpenAI {
         let wrong = fields.wrong(
             "prompt", "'prompt' must be a string, an array of token IDs, or an array of either.")
         guard let elements = value.array, !elements.isEmpty else { throw wrong }
-        if let tokens = tokens(elements) { return [.tokens(tokens)] }
+        if let tokens = value.tokenIDs { return [.tokens(tokens)] }
         var prompts: [AnswerRequest.Prompt] = []
         for element in elements {
             if let text = element.string {
                 prompts.append(.text(text))
-            } else if let tokens = element.array.flatMap(tokens) {
+            } else if let tokens = element.tokenIDs {
                 prompts.append(.tokens(tokens))
             } else {
                 throw wrong
             }
         }
         return prompts
-    }
-
-    private static func tokens(_ values: [JSONValue]) -> [Int]? {
-        let ids = values.compactMap(\.integer).filter { $0 >= 0 }
-        return ids.count == values.count ? ids : nil
     }
 }

@@ -4,8 +4,9 @@ import Primitives
 
 /// OpenAI's Responses API, used by coding agents and the examples in OpenAI's SDKs.
 enum Responses {
-    static func create(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
+    static func create(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
         let (request, chat) = try request(fields, call)
         let isStream = try fields.bool("stream") ?? false
         let writer = ResponsesWriter(
@@ -14,12 +15,14 @@ enum Responses {
         return .answer(request, writer)
     }
 
-    static func countTokens(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let (request, _) = try request(try RequestFields(call.body), call)
-        return .countTokens(request) { count in
+    static func countTokens(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
+        let (request, _) = try request(fields, call)
+        return .tokenize(request) { tokens in
             var line = JSONLine()
             line.add("object", "response.input_tokens")
-            line.add("input_tokens", count)
+            line.add("input_tokens", tokens.ids.count)
             return GatewayReply(body: line.text)
         }
     }
@@ -27,15 +30,18 @@ enum Responses {
     private static func request(
         _ fields: RequestFields, _ call: GatewayCall
     ) throws(GatewayError) -> (AnswerRequest, Chat) {
-        try refuseUnsupported(fields)
         var chat = try ResponsesInput.read(fields)
         try ResponsesTools.read(fields, into: &chat)
-        chat.variables = try variables(fields)
+        try fields.readTemplateSettings(into: &chat)
+        try OpenAI.readReasoning(fields, into: &chat.variables)
+        if let verbosity = try fields.object("text")?.string("verbosity") {
+            chat.variables.add(.string(verbosity), for: "verbosity")
+        }
         var request = try fields.request(
-            model: try fields.string("model") ?? "", [.chat(chat)], drawnSeed: call.drawnSeed)
-        request.maximumTokenCount = try fields.ceiling("max_output_tokens")
+            model: try fields.string("model") ?? "", [.chat(chat)],
+            tokenLimit: try fields.tokenLimit("max_output_tokens", least: 1),
+            form: try form(fields), drawnSeed: call.drawnSeed)
         request.stopStrings = try fields.stopStrings("stop")
-        request.form = try form(fields)
         request.likelihoodCount = try likelihoodCount(fields)
         let truncation = try fields.string("truncation") ?? "disabled"
         guard truncation == "auto" || truncation == "disabled" else {
@@ -46,30 +52,15 @@ enum Responses {
         return (request, chat)
     }
 
-    private static func refuseUnsupported(_ fields: RequestFields) throws(GatewayError) {
-        let stateless = "this server is stateless; send the whole conversation"
-        let refused = [
-            ("previous_response_id", stateless + " in 'input'"),
-            ("conversation", stateless + " in 'input'"),
-            ("prompt", "this server stores no prompts; send 'instructions' and 'input'"),
-            ("moderation", "this server does no moderation"),
-        ]
-        for (name, advice) in refused where fields[name] != nil {
-            throw .unsupported(name, advice)
-        }
-        guard try fields.bool("background") != true else {
-            throw .unsupported("background", stateless + " and wait for the response")
-        }
-    }
-
     /// Parses a Responses API request's `text.format`: text, any JSON object, or JSON that matches
     /// a schema.
     private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
-        let other = try OtherServersForms.read(fields)
-        guard let format = try fields.object("text")?.object("format") else { return other }
+        guard let format = try fields.object("text")?.object("format") else {
+            return try OpenAI.form(fields)
+        }
         let type = try format.required("type", format.string("type"))
         switch type {
-        case "text": return other
+        case "text": return .text
         case "json_object": return .json
         case "json_schema":
             return .schema(.object(try format.required("schema", format.object("schema")).object))
@@ -91,36 +82,30 @@ enum Responses {
         return count ?? 0
     }
 
-    /// Converts a Responses API request's reasoning effort and verbosity hints to chat template
-    /// variables.
-    private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
-        var variables = try fields.templateVariables()
-        if let effort = try fields.object("reasoning")?.string("effort") {
-            variables.add(.string(effort), for: "reasoning_effort")
-            if effort == "none" { variables.add(.bool(false), for: "enable_thinking") }
-        }
-        if let verbosity = try fields.object("text")?.string("verbosity") {
-            variables.add(.string(verbosity), for: "verbosity")
-        }
-        return variables
-    }
-
     /// The request settings that a Responses API response repeats back to the client, as JSON.
     /// `tools` lists only those passed to the model.
     private static func settings(
         _ fields: RequestFields, _ request: AnswerRequest, _ chat: Chat
     ) -> [(name: String, json: String)] {
         let format = fields["text"] ?? .members(["format": .members(["type": .string("text")])])
+        let effort = fields["reasoning"]?["effort"] ?? .null
         return [
+            ("background", "false"),
             ("instructions", (fields["instructions"] ?? .null).text),
             ("max_output_tokens", request.maximumTokenCount.map(String.init) ?? "null"),
+            ("max_tool_calls", (fields["max_tool_calls"] ?? .null).text),
             ("metadata", (fields["metadata"] ?? .members([:])).text),
             ("parallel_tool_calls", JSONValue.bool(chat.allowsSeveralCalls).text),
             ("previous_response_id", "null"),
+            ("prompt_cache_key", (fields["prompt_cache_key"] ?? .null).text),
+            ("reasoning", JSONValue.members(["effort": effort, "summary": .null]).text),
+            ("safety_identifier", (fields["safety_identifier"] ?? .null).text),
+            ("service_tier", JSONText.quoted("default")),
             ("store", "false"),
             ("text", format.text),
             ("tool_choice", (fields["tool_choice"] ?? .string("auto")).text),
             ("tools", ResponsesTools.json(chat.tools).text),
+            ("top_logprobs", String(request.likelihoodCount ?? 0)),
             ("truncation", JSONText.quoted(request.cutsLongChats ? "auto" : "disabled")),
         ]
     }

@@ -90,7 +90,7 @@ enum ResponsesInput {
             throw item.wrong(
                 "type",
                 "'\(item.fullName("type"))' refers to an earlier item, but this server is "
-                    + "stateless. Send the item itself.")
+                    + "stateless. Send the item itself, as clients do with 'store': false.")
         case _ where item["role"] != nil && item["content"] != nil:
             throw item.wrong(
                 "type", "'\(item.fullName("type"))' must be 'message', not '\(type)'.")

@@ -291,6 +291,11 @@ struct ResponsesWriter: AnswerWriter {
         line.add("id", "resp_" + identifier)
         line.add("object", "response")
         line.add("created_at", secondsSince1970)
+        let seconds = end.map {
+            Int(($0.firstTokenMicroseconds + $0.decodeMicroseconds) / 1_000_000)
+        }
+        let completedAt = status == "completed" ? seconds.map { secondsSince1970 + $0 } : nil
+        line.add("completed_at", raw: completedAt.map(String.init) ?? "null")
         line.add("status", status)
         line.add("error", raw: failure?.text ?? "null")
         let isCut = status == "incomplete"
@@ -301,6 +306,8 @@ struct ResponsesWriter: AnswerWriter {
         let sampling = beginning.map { request.sampling(for: $0.model) } ?? request.sampling
         line.add("temperature", raw: JSONText.number(sampling.temperature))
         line.add("top_p", raw: JSONText.number(sampling.topP))
+        line.add("frequency_penalty", raw: JSONText.number(sampling.frequencyPenalty))
+        line.add("presence_penalty", raw: JSONText.number(sampling.presencePenalty))
         line.add("usage", raw: usage?.text ?? "null")
         line.addVerification(of: [end])
         return line

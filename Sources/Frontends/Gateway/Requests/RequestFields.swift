@@ -1,12 +1,16 @@
 import Chats
 import JSON
 import Primitives
-import Transformers
 
 /// Typed access to the fields of a JSON request. Null counts as absent. A wrong type or an
 /// out-of-range value throws an error that names the field.
 struct RequestFields {
+    /// The paths of the fields that have been read, shared by a request and the objects in it.
+    private final class Log { var paths: Set<String> = [] }
+
     let object: JSONObject
+    /// Nil within lists, such as the messages.
+    private var log: Log?
     /// The path of this JSON object within the request, such as `messages[0].`, which prefixes
     /// field names in error messages.
     private let prefix: String
@@ -19,6 +23,7 @@ struct RequestFields {
             throw GatewayError(.invalidRequest, "The request body is not valid JSON: \(error)")
         }
         try self.init(json, named: "")
+        log = Log()
     }
 
     init(_ value: JSONValue, named name: String) throws(GatewayError) {
@@ -34,8 +39,17 @@ struct RequestFields {
 
     subscript(_ name: String) -> JSONValue? {
         guard let value = object[name], value != .null else { return nil }
+        log?.paths.insert(prefix + name)
         return value
     }
+
+    func wasRead(_ name: String) -> Bool { log?.paths.contains(prefix + name) == true }
+
+    /// Counts a field as unread, so that it is reported as ignored.
+    func ignore(_ name: String) { log?.paths.remove(prefix + name) }
+
+    /// Whether a field has a value other than those with which clients switch a feature off.
+    func isOn(_ name: String) -> Bool { self[name].map { !FieldRule.Neutral.off.has($0) } ?? false }
 
     func string(_ name: String) throws(GatewayError) -> String? {
         try read(name, "a string") { $0.string }
@@ -51,7 +65,9 @@ struct RequestFields {
 
     func object(_ name: String) throws(GatewayError) -> RequestFields? {
         guard let value = self[name] else { return nil }
-        return try RequestFields(value, named: prefix + name)
+        var fields = try RequestFields(value, named: prefix + name)
+        fields.log = log
+        return fields
     }
 
     /// Reads a request field that is an array of objects. Errors name the element, such as
@@ -101,6 +117,38 @@ struct RequestFields {
         }
     }
 
+    /// Parses a limit on generated tokens, such as `max_tokens`. Returns nil for -1, which some
+    /// clients send for "no limit".
+    func ceiling(_ name: String, least: Int = 1) throws(GatewayError) -> Int? {
+        if self[name]?.integer == -1 { return nil }
+        return try integer(name, in: least ... .max)
+    }
+
+    /// Parses texts that are sought in a response, given as one string or an array. Empty strings
+    /// are dropped.
+    func stopStrings(_ name: String, limit: Int = Limits.stopStringCount) throws(GatewayError)
+        -> [String]
+    {
+        guard let value = self[name] else { return [] }
+        let texts = (value.array ?? [value]).map(\.string)
+        let stops = texts.compactMap { $0 }.filter { !$0.isEmpty }
+        guard !texts.contains(nil), stops.count <= limit,
+            stops.allSatisfy({ $0.utf8.count <= Limits.stopStringByteCount })
+        else {
+            throw wrong(
+                name,
+                "'\(fullName(name))' must be a string or an array of up to \(limit) strings, each "
+                    + "at most \(Limits.stopStringByteCount) bytes long.")
+        }
+        return stops
+    }
+
+    func tokenIDs(_ name: String, limit: Int) throws(GatewayError) -> [Int]? {
+        try read(name, "an array of up to \(limit) token IDs") { value in
+            value.tokenIDs.flatMap { $0.count <= limit ? $0 : nil }
+        }
+    }
+
     /// Unwraps the value of a required request field, or throws an error that says the field is
     /// missing.
     func required<Value>(_ name: String, _ value: Value?) throws(GatewayError) -> Value {
@@ -127,140 +175,10 @@ struct RequestFields {
     }
 }
 
-/// Parsing of the request fields that have the same name in several APIs, such as sampling
-/// settings.
-extension RequestFields {
-    /// Builds a generation request from the client's sampling settings, seed and activation format.
-    func request(
-        model: String, _ prompts: [AnswerRequest.Prompt], drawnSeed: UInt64
-    ) throws(GatewayError) -> AnswerRequest {
-        try OtherServersFields.refuse(in: self)
-        let (overrides, format, cache) = (try samplingOverrides(), try activations(), try kvCache())
-        let (seed, biases) = (try seed() ?? Self.readableSeed(drawnSeed), try logitBiases())
-        let (budget, wantsRecord) = (try reasoningBudget(for: prompts), try bool("record"))
-        do throws(GenerationError) {
-            let settings = try overrides.settings(
-                advised: SamplingOverrides(), biases: biases, seed: seed)
-            var request = AnswerRequest(model: model, prompts: prompts, sampling: settings)
-            request.overrides = overrides
-            (request.activations, request.kvCache) = (format, cache)
-            (request.reasoningTokenCount, request.wantsRecord) = (budget, wantsRecord ?? false)
-            return request
-        } catch {
-            throw GatewayError(.invalidRequest, "\(error)")
-        }
-    }
-
-    /// Parses the limit on reasoning tokens, under its names in the APIs of Anthropic, OpenRouter,
-    /// vLLM, llama.cpp and Qwen.
-    private func reasoningBudget(for prompts: [AnswerRequest.Prompt]) throws(GatewayError) -> Int? {
-        var places: [(fields: RequestFields?, name: String)] = [
-            (try? object("thinking"), "budget_tokens"), (try? object("reasoning"), "max_tokens"),
-        ]
-        places += ["thinking_token_budget", "thinking_budget_tokens", "thinking_budget"].map {
-            (self, $0)
-        }
-        for case (let fields?, let name) in places {
-            guard let count = try fields.ceiling(name, least: 0) else { continue }
-            if case .chat = prompts.first { return count }
-            guard count > 0 else { continue }
-            throw .unsupported(fields.fullName(name), "only a chat has reasoning")
-        }
-        return nil
-    }
-
-    private func samplingOverrides() throws(GatewayError) -> SamplingOverrides {
-        let limit = SamplingSettings.penaltyMaximum
-        var overrides = SamplingOverrides()
-        overrides.temperature = try number(
-            "temperature", in: 0...SamplingSettings.temperatureMaximum)
-        // 0 keeps only the top token, and so does any sufficiently small positive value.
-        overrides.topP = try number("top_p", in: 0...1).map { max($0, .leastNormalMagnitude) }
-        // Some servers take -1 for "all".
-        overrides.topK = try integer("top_k", in: -1 ... .max).map { max(0, $0) }
-        overrides.minP = try number("min_p", in: 0...1)
-        let repeatPenalty = try number("repeat_penalty", in: 0.01...limit)
-        overrides.repetitionPenalty =
-            try number("repetition_penalty", in: 0.01...limit) ?? repeatPenalty
-        overrides.frequencyPenalty = try number("frequency_penalty", in: -limit...limit)
-        overrides.presencePenalty = try number("presence_penalty", in: -limit...limit)
-        return overrides
-    }
-
-    private func kvCache() throws(GatewayError) -> CacheFormat? {
-        guard let value = self["kv_cache"] else { return nil }
-        if let format = value.string.flatMap(CacheFormat.init(name:)) { return format }
-        throw GatewayError(
-            .invalidRequest, "'kv_cache' must be \"f16\" or \"q8\".", parameter: "kv_cache")
-    }
-
-    /// Parses a request's `activations` field: the number format (f32, bf16 or q8) in which
-    /// activations travel between nodes.
-    private func activations() throws(GatewayError) -> ActivationFormat? {
-        guard let value = self["activations"] else { return nil }
-        if let format = value.string.flatMap(ActivationFormat.init(name:)) { return format }
-        throw GatewayError(
-            .invalidRequest, "'activations' must be \"f32\", \"bf16\" or \"q8\".",
-            parameter: "activations")
-    }
-
-    /// Parses a request's 64-bit sampling seed. A string is accepted too, because JSON parsers
-    /// can't represent integers from 2^63 up. -1 means no seed, as in llama.cpp and Ollama.
-    private func seed() throws(GatewayError) -> UInt64? {
-        guard let value = self["seed"], value.integer != -1 else { return nil }
-        if let text = value.string, let seed = UInt64(text) { return seed }
-        if let number = value.integer { return UInt64(bitPattern: Int64(number)) }
-        throw wrong(
-            "seed", "'seed' must be an integer. Send values of 2^63 and above as strings.")
-    }
-
-    /// Truncates a seed to 53 bits, so that clients whose numbers are all Float64 can send it back
-    /// unchanged.
-    private static func readableSeed(_ seed: UInt64) -> UInt64 { seed >> 11 }
-
-    /// Parses `logit_bias`, whose keys are token IDs as strings.
-    private func logitBiases() throws(GatewayError) -> [SamplingSettings.Bias] {
-        guard let fields = try object("logit_bias") else { return [] }
-        var biases: [SamplingSettings.Bias] = []
-        for name in fields.object.keys {
-            guard let id = Int(name), id >= 0 else {
-                throw wrong(
-                    "logit_bias", "'logit_bias' has the key '\(name)', which is not a token ID.")
-            }
-            guard let value = try fields.number(name, in: -100...100) else { continue }
-            biases.append(SamplingSettings.Bias(id: id, value: value))
-        }
-        return biases
-    }
-
-    /// Parses a request's stop strings, given as one string or an array. Empty strings are dropped.
-    func stopStrings(_ name: String) throws(GatewayError) -> [String] {
-        guard let value = self[name] else { return [] }
-        let texts = (value.array ?? [value]).map(\.string)
-        let stops = texts.compactMap { $0 }.filter { !$0.isEmpty }
-        guard !texts.contains(nil), stops.count <= Limits.stopStringCount,
-            stops.allSatisfy({ $0.utf8.count <= Limits.stopStringByteCount })
-        else {
-            throw wrong(
-                name,
-                "'\(fullName(name))' must be a string or an array of up to "
-                    + "\(Limits.stopStringCount) strings, each at most "
-                    + "\(Limits.stopStringByteCount) bytes long.")
-        }
-        return stops
-    }
-
-    /// Parses a limit on generated tokens, such as `max_tokens`. Returns nil for -1, which some
-    /// clients send for "no limit".
-    func ceiling(_ name: String, least: Int = 1) throws(GatewayError) -> Int? {
-        if self[name]?.integer == -1 { return nil }
-        return try integer(name, in: least ... .max)
-    }
-}
-
-extension RequestFields {
-    /// The variables that a request in any API passes to the chat template.
-    func templateVariables() throws(GatewayError) -> JSONObject {
-        try object("chat_template_kwargs")?.object ?? JSONObject()
+extension JSONValue {
+    /// The elements of an array that has only token IDs.
+    var tokenIDs: [Int]? {
+        let ids = array?.compactMap(\.integer).filter { $0 >= 0 }
+        return ids?.count == array?.count ? ids : nil
     }
 }

@@ -14,6 +14,7 @@ public struct AnswerReader: Sendable {
     private var tools: ToolReader
     /// Whether a grammar constrains the whole response text to JSON or to tool calls.
     private let isHeld: Bool
+    private let showsThoughts: Bool
 
     /// Creates a parser that splits one chat response into reasoning, text and tool calls.
     ///
@@ -25,7 +26,10 @@ public struct AnswerReader: Sendable {
         let traits = beginning.model.template
         isHeld = form != .text || chat.mustCall
         thoughts = Self.reasoningParser(chat, form, traits, beginning.promptEnd)
-        tools = ToolReader(chat, form: chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged)
+        tools = ToolReader(
+            chat, form: chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged,
+            isFree: !isHeld && !chat.continuesAnswer)
+        showsThoughts = chat.showsThoughts
     }
 
     /// The parser that finds the reasoning in the response to a prompt that ends with `promptEnd`.
@@ -46,7 +50,7 @@ public struct AnswerReader: Sendable {
         var (pieces, thoughts) = ([Piece](), thoughts)
         defer { self.thoughts = thoughts }
         thoughts.read(text) { parts in
-            pieces += tools.read(parts)
+            pieces += tools.read(parts, showsThoughts: showsThoughts)
             return isHeld || tools.isInArgument
         }
         return pieces
@@ -58,7 +62,8 @@ public struct AnswerReader: Sendable {
         var stopString = ""
         if case .stopString(let text) = end.reason { stopString = text }
         if end.reason == .length, tools.acceptsCalls { thoughts.cut() }
-        let pieces = tools.read(thoughts.finish())
+        let rest = tools.read(thoughts.finish(), showsThoughts: showsThoughts)
+        let pieces = rest + tools.finishUntagged()
         if end.reason != .stop { end.isInCall = tools.cut(before: stopString) }
         return pieces + tools.finish()
     }
@@ -66,11 +71,12 @@ public struct AnswerReader: Sendable {
 
 extension ToolReader {
     /// Parses the tool calls in the response text among `parts`, and passes reasoning through.
-    fileprivate mutating func read(_ parts: [ReasoningParser.Part]) -> [Piece] {
+    fileprivate mutating func read(_ parts: [ReasoningParser.Part], showsThoughts: Bool) -> [Piece]
+    {
         var pieces: [Piece] = []
         for part in parts {
             switch part {
-            case .thoughts(let text): pieces.append(.thoughts(text))
+            case .thoughts(let text): if showsThoughts { pieces.append(.thoughts(text)) }
             case .text(let text): pieces += read(text)
             }
         }

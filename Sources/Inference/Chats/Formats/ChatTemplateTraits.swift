@@ -51,6 +51,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
     var hasChannels = false
     /// The way the model delimits reasoning in its output, or nil if the model does not reason.
     var thoughts: ReasoningFormat?
+    var historySwitches: [HistorySwitch] = []
 
     /// Detects a chat template's capabilities from its Jinja source. A nil `source` stands for the
     /// model family's default template, which accepts everything except tools.
@@ -79,6 +80,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
         hasThreeEfforts = has("no_think/low/high")
         hasChannels = has("<|channel") || has("to=self<|message|>") || has("<|content_text|>")
         thoughts = ReasoningFormat(has)
+        historySwitches = HistorySwitch.known.filter { has($0.name) }
     }
 
     /// Whether a chat template renders every message under its role and drops none. `has` searches

@@ -13,6 +13,10 @@ public struct InfillStops: TextStops {
 
     /// The stop string that ended the response, or an empty string for one of the other limits.
     public var found: String? { isAtLimit ? "" : stops.found }
+    public var isSuspended: Bool {
+        get { stops.isSuspended }
+        set { stops.isSuspended = newValue }
+    }
 
     public init(_ infill: Infill, stopStrings: [String], now: @escaping @Sendable () -> Instant) {
         (self.infill, self.now, stops) = (infill, now, StopStrings(stopStrings))

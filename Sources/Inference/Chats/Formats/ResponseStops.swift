@@ -21,6 +21,10 @@ public struct ResponseStops: TextStops {
     private var buffer: [UInt8] = []
 
     public var found: String? { stops.found }
+    public var isSuspended: Bool {
+        get { stops.isSuspended }
+        set { stops.isSuspended = newValue }
+    }
     /// Whether the model may reason, so that a stop string does not count everywhere.
     package var skipsReasoning: Bool { form != nil }
 

@@ -122,7 +122,7 @@ struct ToolHead {
     }
 
     /// Consumes a JSON object key in a tool call, and advances the scanner to the key's value.
-    private static func key(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> String {
+    static func key(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> String {
         guard let key = try string(&scanner) else { throw .mismatch }
         scanner.skipSpace()
         try scanner.expect(":")
@@ -131,7 +131,7 @@ struct ToolHead {
         return key
     }
 
-    private static func string(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> String? {
+    static func string(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> String? {
         guard try scanner.next == UInt8(ascii: "\"") else { return nil }
         let bytes = try scanner.value()
         return (try? JSONValue(parsing: bytes))?.string
@@ -152,7 +152,7 @@ struct ToolHead {
     }
 
     /// The text of the member `name` in the valid JSON object `bytes`, or nil if there is none.
-    private static func member(_ name: String, of bytes: [UInt8]) throws(ToolScanner.Stop)
+    static func member(_ name: String, of bytes: [UInt8]) throws(ToolScanner.Stop)
         -> String?
     {
         var scanner = ToolScanner(bytes)

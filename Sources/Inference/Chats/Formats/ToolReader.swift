@@ -44,22 +44,27 @@ struct ToolReader: Sendable {
     private var buffer: [UInt8] = []
     private var callCount = 0
     private var name = ""
+    /// Has the response's text for as long as it may be calls without their tags.
+    private var untagged: UntaggedCalls?
 
     /// Creates a parser that extracts the tool calls from one chat response.
     ///
     /// - Parameters:
     ///   - chat: provides the tools that may be called.
     ///   - form: the model's tool call syntax.
-    init(_ chat: Chat, form: ToolCallFormat) {
+    ///   - isFree: whether the model chooses the response's form, and so may get it wrong.
+    init(_ chat: Chat, form: ToolCallFormat, isFree: Bool) {
         self.form = form
         tags = form.marks.tags ?? ToolCallDelimiters.functions.tags ?? TagNotation()
         tools = Dictionary(chat.tools.map { ($0.name, $0) }) { first, _ in first }
         allowsSeveralCalls = chat.allowsSeveralCalls
         let isPlain = chat.tools.isEmpty || chat.toolChoice == .never
         state = isPlain ? .plain : form.needsNoOpening ? .beginning : .text
+        if isFree, !isPlain { untagged = UntaggedCalls(chat.tools, form: form) }
     }
 
     mutating func read(_ text: String) -> [Piece] {
+        if let mayBeCalls = untagged?.read(text) { return mayBeCalls ? [] : releaseUntagged() }
         if case .plain = state { return text.isEmpty ? [] : [.text(text)] }
         buffer += text.utf8
         var pieces: [Piece] = []
@@ -69,10 +74,25 @@ struct ToolReader: Sendable {
         return pieces
     }
 
+    /// Reads the text that was held back in case it was only calls without their tags.
+    private mutating func releaseUntagged() -> [Piece] {
+        untagged.take().map { read($0.text) } ?? []
+    }
+
+    /// Decides about a response that has ended while it might be only calls without their tags.
+    mutating func finishUntagged() -> [Piece] {
+        guard let calls = untagged?.found else { return releaseUntagged() }
+        (untagged, state) = (nil, .over)
+        return calls.prefix(allowsSeveralCalls ? .max : 1).enumerated().flatMap { index, call in
+            [Piece.call(index: index, name: call.name), .arguments(index: index, call.arguments)]
+        }
+    }
+
     /// Whether the model's output so far ends inside an argument of a tool call, where the
     /// delimiters of reasoning are ordinary text.
     var isInArgument: Bool {
-        switch state {
+        if let untagged { return untagged.isInString }
+        return switch state {
         case .parameters, .parameter, .notation: true
         case .arguments(let span, _): span.isInString
         case .beginning, .opened: JSONSpan.endsInString(buffer)

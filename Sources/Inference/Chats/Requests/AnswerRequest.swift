@@ -37,6 +37,17 @@ public struct AnswerRequest: Hashable, Sendable {
     /// The most tokens that the model may spend on reasoning in a chat, or nil for any number.
     public var reasoningTokenCount: Int?
     public var stopStrings: [String] = []
+    /// The tokens that end a response beside the model's own.
+    public var stopIDs: [Int] = []
+    /// Whether the model's own stop tokens are ruled out.
+    public var ignoresEnd = false
+    /// Whether the prompt gets the tokenizer's special tokens, such as BOS. Nil gives them to text,
+    /// but not to a chat, whose template has them.
+    public var addsSpecialTokens: Bool?
+    /// Whether the text of a response spells out its control tokens.
+    public var showsSpecialTokens = false
+    /// Whether to report each token, even without logprobs.
+    public var wantsTokenIDs = false
     /// The number of top alternatives to report with each generated token's logprob, or nil to
     /// report no logprobs.
     public var likelihoodCount: Int?
@@ -81,4 +92,8 @@ public enum ResponseFormat: Hashable, Sendable {
     case json
     /// The response is constrained to JSON that matches the given JSON Schema.
     case schema(JSONValue)
+    /// The whole response matches a regular expression.
+    case pattern(String)
+    /// The response is one of these texts.
+    case choice([String])
 }

@@ -59,6 +59,7 @@ public struct AnswerBeginning: Hashable, Sendable {
     /// Tells apart whatever else than the request and the model's digest has shaped the response.
     /// Empty if there is nothing.
     public var variant = ""
+    public var promptIDs: [Int] = []
 
     public init(
         model: ModelTraits, promptTokenCount: Int, seed: UInt64, promptEnd: String = "",
@@ -134,13 +135,15 @@ public struct AnswerEnd: Hashable, Sendable {
 public struct TokenReport: Hashable, Sendable {
     /// A token and its logprob.
     public struct Candidate: Hashable, Sendable {
+        public var id: Int
         /// The token's bytes, which may be a partial UTF-8 character.
         public var bytes: [UInt8]
         /// The natural logarithm of a token's probability. Nil for the first token of a sequence,
         /// which has no prediction.
         public var logProbability: Double?
 
-        public init(bytes: [UInt8], logProbability: Double?) {
+        public init(id: Int = 0, bytes: [UInt8], logProbability: Double?) {
+            self.id = id
             self.bytes = bytes
             self.logProbability = logProbability
         }
@@ -149,6 +152,8 @@ public struct TokenReport: Hashable, Sendable {
     public var chosen: Candidate
     /// The most likely tokens at one position, with their logprobs, most likely first.
     public var best: [Candidate]
+    /// The chosen token's place among all by probability, from 1.
+    public var rank = 1
 
     public init(chosen: Candidate, best: [Candidate]) {
         self.chosen = chosen

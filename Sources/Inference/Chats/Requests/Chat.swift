@@ -17,6 +17,11 @@ public struct Chat: Hashable, Sendable {
     public var continuesAnswer = false
     /// Whether one response may contain several tool calls.
     public var allowsSeveralCalls = true
+    /// Whether the model sees its reasoning from before the latest user message, if its chat
+    /// template has a switch for that. Nil means that it does in a chat with tools.
+    public var keepsThoughts: Bool?
+    /// Whether the response's reasoning is returned.
+    public var showsThoughts = true
     /// Extra variables to pass to the chat template, such as `enable_thinking`.
     public var variables = JSONObject()
 

@@ -84,22 +84,22 @@ public struct GrammarPlan: Hashable, Sendable {
         return .sequence([.repetition(of: thoughts, maximum: 1), grammar])
     }
 
-    /// The grammar that enforces a request's JSON response format, without tool calls. Nil for free
+    /// The grammar that enforces a request's response format, without tool calls. Nil for free
     /// text.
     private func answer() throws(InvalidRequest) -> Grammar? {
-        var header = ""
-        if case .messages(let marks) = thoughts { header = marks.answer }
-        switch form {
-        case .text: return nil
-        case .json:
-            return header.isEmpty ? .jsonObject : .sequence([.literal(header), .jsonObject])
-        case .schema(let schema):
-            do throws(GrammarError) {
-                let grammar = try Grammar(schema: schema)
-                return header.isEmpty ? grammar : .sequence([.literal(header), grammar])
-            } catch {
-                throw .invalidSchema("\(error)")
+        let grammar: Grammar
+        do throws(GrammarError) {
+            switch form {
+            case .text: return nil
+            case .json: grammar = .jsonObject
+            case .schema(let schema): grammar = try Grammar(schema: schema)
+            case .pattern(let pattern): grammar = try Grammar(pattern: pattern)
+            case .choice(let texts): grammar = .choice(texts.map(Grammar.literal))
             }
+        } catch {
+            throw .invalidSchema("\(error)")
         }
+        guard case .messages(let marks) = thoughts, !marks.answer.isEmpty else { return grammar }
+        return .sequence([.literal(marks.answer), grammar])
     }
 }

@@ -15,8 +15,10 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
     /// The request continues an assistant message, but a grammar must match from the response's
     /// first character.
     case constrainedContinuation
-    /// The response format's schema is invalid or uses an unsupported feature.
+    /// The response format's schema or regular expression is invalid, or uses an unsupported feature.
     case invalidSchema(String)
+    /// A field of the request has a token ID that the model lacks.
+    case unknownToken(Int, field: String, vocabularySize: Int)
     case invalidTool(name: String, reason: String)
     /// The model's chat template failed on the messages, for the reason in this sentence.
     case template(String)
@@ -56,6 +58,9 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
             return "A final assistant message can't be continued when a response format or a tool "
                 + "call is required. End with a user message."
         case .invalidSchema(let sentence), .template(let sentence): return sentence
+        case .unknownToken(let id, let field, let count):
+            return "'\(field)' has the token ID \(id), but this model's end at \(count - 1). IDs "
+                + "differ between models, so look them up with its own tokenizer."
         case .invalidTool(let name, let reason):
             return "Invalid parameters for the tool '\(name)': \(reason)"
         case .acceptsNoImages(let name, let others):

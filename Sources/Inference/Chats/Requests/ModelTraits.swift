@@ -25,6 +25,8 @@ public struct ModelTraits: Hashable, Sendable {
     public var isDraftHead = false
     /// Whether the model has a vision encoder, so that its prompts may contain images.
     public var acceptsImages = false
+    /// Whether the model is known to have fill-in-the-middle tokens.
+    public var acceptsSuffix = false
     /// Whether the model is only on the disks of other computers, so that a request has to load it.
     public var needsLoading = false
     /// Whether the model is in memory. One that this computer stores is usable without being so.

@@ -88,7 +88,7 @@ extension AnswerRequest {
         if form != .text || chat.mustCall, !chat.asksForThoughts {
             chat.variables.add(.bool(false), for: "enable_thinking")
         }
-        chat.variables = traits.withAcceptedEffort(chat.variables)
+        chat.variables = traits.withAcceptedEffort(traits.historySwitches.variables(for: chat))
         return chat
     }
 }
@@ -122,10 +122,10 @@ enum ToolPrompt {
     }
 
     /// System prompt text that tells the model which JSON format to respond in. Returns nil for
-    /// free text.
+    /// other formats, which the prompt has to ask for itself.
     static func text(for form: ResponseFormat) -> String? {
         switch form {
-        case .text: nil
+        case .text, .pattern, .choice: nil
         case .json: "Answer with a JSON object and nothing else."
         case .schema(let schema):
             "Answer with JSON and nothing else, as this JSON Schema describes it:\n\(schema.text)"

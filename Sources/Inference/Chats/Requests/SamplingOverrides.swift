@@ -11,6 +11,7 @@ public struct SamplingOverrides: Hashable, Sendable {
     public var repetitionPenalty: Float?
     public var frequencyPenalty: Float?
     public var presencePenalty: Float?
+    public var extras = SamplingExtras()
     /// The tokens that a model must never generate, unless a request biases them itself.
     public var suppressedIDs: [Int] = []
 
@@ -35,6 +36,7 @@ public struct SamplingOverrides: Hashable, Sendable {
         repetitionPenalty = settings.repetitionPenalty
         frequencyPenalty = settings.frequencyPenalty
         presencePenalty = settings.presencePenalty
+        extras = settings.extras
     }
 
     /// Resolves a request's final sampling settings. This is the only place where unset values are
@@ -46,7 +48,7 @@ public struct SamplingOverrides: Hashable, Sendable {
         let suppressed = advised.suppressedIDs.filter { id in !biases.contains { $0.id == id } }
             .prefix(max(0, Limits.logitBiasCount - biases.count))
             .map { SamplingSettings.Bias(id: $0, value: -SamplingSettings.biasMaximum) }
-        return try SamplingSettings(
+        var settings = try SamplingSettings(
             temperature: temperature ?? advised.temperature ?? SamplingDefaults.standardTemperature,
             topK: topK ?? advised.topK ?? 0,
             topP: topP ?? advised.topP ?? SamplingDefaults.standardTopP,
@@ -55,15 +57,25 @@ public struct SamplingOverrides: Hashable, Sendable {
             frequencyPenalty: frequencyPenalty ?? advised.frequencyPenalty ?? 0,
             presencePenalty: presencePenalty ?? advised.presencePenalty ?? 0,
             biases: biases + suppressed, seed: seed)
+        settings.extras = extras
+        // Many clients send a window with every request, also without a penalty.
+        if !settings.hasPenalty { settings.extras.penaltyWindow = nil }
+        return settings
     }
 }
 
 extension AnswerRequest {
     /// The effective sampling settings for `model`.
-    public func sampling(for model: ModelTraits) -> SamplingSettings {
+    ///
+    /// - Parameter banned: Tokens to rule out, whatever the request's own biases for them.
+    public func sampling(for model: ModelTraits, banning banned: [Int] = []) -> SamplingSettings {
+        let bans = Set(banned).sorted().map {
+            SamplingSettings.Bias(id: $0, value: -SamplingSettings.biasMaximum)
+        }
+        let biases = sampling.biases.filter { !banned.contains($0.id) } + bans
         // A model's recommendation is ignored if it is out of range.
         let advised = try? overrides.settings(
-            advised: model.advisedSampling, biases: sampling.biases, seed: sampling.seed)
+            advised: model.advisedSampling, biases: biases, seed: sampling.seed)
         return advised ?? sampling
     }
 }

@@ -125,6 +125,7 @@ public struct Generation: Sendable {
         self.originalContextLength = originalContextLength
         self.firstCachePositionCount = firstCachePositionCount
         sampler = Sampler(settings.sampling)
+        (sampler.stopIDs, sampler.tokenizer) = (settings.stopIDs, settings.tokenizer)
         matcher = settings.grammar
     }
 

@@ -1,5 +1,6 @@
 public import Grammars
 public import Primitives
+package import Tokenizers
 
 /// A request's generation parameters: everything except the prompt.
 public struct GenerationSettings: Hashable, Sendable {
@@ -15,6 +16,8 @@ public struct GenerationSettings: Hashable, Sendable {
     var keepsStopToken = false
     /// The stop strings that end a response. The response is cut off just before the match.
     public var stopStrings: [String]
+    /// Whether the response's text, in which stop strings are sought, spells out control tokens.
+    public var showsSpecialTokens = false
     /// The prefill chunk size in tokens, at least 1. Affects speed but never the output.
     public var prefillRowCount: Int
     /// The size that prefill chunks shrink to near the end of the prompt, because in a chain
@@ -33,6 +36,8 @@ public struct GenerationSettings: Hashable, Sendable {
     public var grammar: GrammarMatcher?
     /// The prompt's images in order, whose embeddings replace those of their tokens.
     public var images: [PromptImage] = []
+    /// The model's tokenizer, if the sampling has a DRY penalty, whose breakers are text.
+    package var tokenizer: Tokenizer?
 
     public init(
         sampling: SamplingSettings = .greedy, maximumTokenCount: Int = 256, stopIDs: [Int] = [],
@@ -86,6 +91,8 @@ public struct GenerationSettings: Hashable, Sendable {
     }
 
     func validate() throws(GenerationError) {
+        try sampling.extras.validate()
+        precondition(sampling.extras.dry == nil || tokenizer != nil)
         guard maximumTokenCount >= 1 else { throw .invalidSetting("maximum token count") }
         guard prefillRowCount >= 1 else { throw .invalidSetting("prefill chunk size") }
         guard (0...Limits.likelihoodCount).contains(likelihoodCount ?? 0) else {
@@ -144,6 +151,7 @@ public struct SamplingSettings: Hashable, Sendable {
     /// The logit biases, sorted by token ID, without duplicates.
     public let biases: [Bias]
     public var seed: UInt64
+    public var extras = SamplingExtras()
 
     public static let temperatureMaximum: Float = 100
     public static let penaltyMaximum: Float = 100
@@ -195,10 +203,13 @@ public struct SamplingSettings: Hashable, Sendable {
         self.seed = seed
     }
 
-    /// Whether any penalty or bias modifies the logits before they are ranked.
-    var changesLogits: Bool {
-        repetitionPenalty != 1 || frequencyPenalty != 0 || presencePenalty != 0 || !biases.isEmpty
+    /// Whether the repetition, frequency or presence penalty is on.
+    package var hasPenalty: Bool {
+        repetitionPenalty != 1 || frequencyPenalty != 0 || presencePenalty != 0
     }
+
+    /// Whether any penalty or bias modifies the logits before they are ranked.
+    var changesLogits: Bool { hasPenalty || !biases.isEmpty || extras.dry != nil }
 }
 
 /// An error that prevents generation from starting or continuing.

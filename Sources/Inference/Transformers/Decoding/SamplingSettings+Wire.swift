@@ -2,6 +2,10 @@ import Primitives
 
 /// The sampling settings as an order carries them. See "Whole requests" in Protocol.md.
 extension SamplingSettings {
+    /// Whether `encoded` has all settings. A DRY penalty needs the text of tokens, so only the entry
+    /// applies it.
+    package var fitsOrder: Bool { extras.dry == nil }
+
     package var encoded: [UInt8] {
         var writer = ByteWriter(reserving: 48 + 7 * biases.count)
         writer.write(seed)
@@ -16,6 +20,12 @@ extension SamplingSettings {
         for bias in effective {
             writer.writeVarint(bias.id)
             writer.write(bias.value.bitPattern)
+        }
+        guard extras.isUsed else { return writer.bytes }
+        writer.writeVarint(extras.penaltyWindow ?? 0)
+        writer.writeVarint(extras.minimumTokenCount)
+        for value in [extras.xtc?.probability, extras.xtc?.threshold] {
+            writer.write((value ?? 0).bitPattern)
         }
         return writer.bytes
     }
@@ -33,10 +43,20 @@ extension SamplingSettings {
             let id = try reader.readCount(limit: Limits.vocabularyCount - 1)
             biases.append(Bias(id: id, value: try number()))
         }
+        var extras = SamplingExtras()
+        if !reader.isAtEnd {
+            let window = try reader.readCount(limit: Limits.positionCount)
+            extras.penaltyWindow = window > 0 ? window : nil
+            extras.minimumTokenCount = try reader.readCount(limit: Limits.positionCount)
+            let xtc = SamplingExtras.XTC(probability: try number(), threshold: try number())
+            extras.xtc = xtc.probability == 0 ? nil : xtc
+        }
         try reader.finish()
+        try extras.validate()
         try self.init(
             temperature: temperature, topK: topK, topP: topP, minP: minP,
             repetitionPenalty: repetition, frequencyPenalty: frequency, presencePenalty: presence,
             biases: biases, seed: seed)
+        self.extras = extras
     }
 }

@@ -10,6 +10,8 @@ public protocol TokenForcing: Sendable {
 public protocol TextStops: Sendable {
     /// The text that matched a stop condition and ended the response, if any.
     var found: String? { get }
+    /// Whether stop strings pass as ordinary text, because the response is still too short.
+    var isSuspended: Bool { get set }
     /// Checks more of a response's text for a stop condition, and returns the part that can be
     /// streamed because it cannot belong to a match.
     mutating func append(_ text: String) -> String
@@ -26,6 +28,7 @@ public struct StopStrings: TextStops {
     /// The stop string that was found in the response, if any.
     public private(set) var found: String?
     public var isFound: Bool { found != nil }
+    public var isSuspended = false
 
     public init(_ texts: [String]) {
         precondition(texts.allSatisfy { !$0.isEmpty })
@@ -54,7 +57,9 @@ public struct StopStrings: TextStops {
     private mutating func scan(isComplete: Bool) -> String {
         var shownCount = 0
         while shownCount < held.count {
-            if let pattern = patterns.first(where: { matches($0, at: shownCount) == .whole }) {
+            if !isSuspended,
+                let pattern = patterns.first(where: { matches($0, at: shownCount) == .whole })
+            {
                 found = String(decoding: pattern, as: UTF8.self)
                 return release(shownCount, keepRest: false)
             }

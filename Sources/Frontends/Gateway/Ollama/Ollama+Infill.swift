@@ -5,7 +5,7 @@ extension Ollama {
     static func fill(before suffix: String, _ fields: RequestFields, _ call: GatewayCall)
         throws(GatewayError) -> GatewayAction
     {
-        let other = ["template", "context", "images"].first { OllamaRequest.isFilled(fields[$0]) }
+        let other = fields.isOn("images") ? "images" : nil
         if let name = try fields.bool("raw") == true ? "raw" : other {
             throw fields.wrong("suffix", "'suffix' can't be combined with '\(name)'.")
         }

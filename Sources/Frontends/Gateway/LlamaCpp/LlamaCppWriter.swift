@@ -2,15 +2,16 @@ import Chats
 import JSON
 
 /// Serializes completions in llama.cpp's own format: an object, an array of several, or a stream.
-struct InfillWriter: AnswerWriter {
+struct LlamaCppWriter: AnswerWriter {
     let isStream: Bool
     /// The paths of the fields that the client wants, such as `timings/prompt_n`. Empty for all.
     private let selection: Set<String>
-    private var answers: [(beginning: AnswerBeginning?, text: String, result: String?)]
+    private var answers: [(beginning: AnswerBeginning?, text: String, ids: [Int], result: String?)]
 
-    init(count: Int, isStream: Bool, selection: Set<String>) {
+    init(_ request: AnswerRequest, isStream: Bool, selection: Set<String>) {
         (self.isStream, self.selection) = (isStream, selection)
-        answers = Array(repeating: (nil, "", nil), count: count)
+        answers = Array(
+            repeating: (nil, "", [], nil), count: request.prompts.count * request.answerCount)
     }
 
     var contentType: String { isStream ? "text/event-stream; charset=utf-8" : "application/json" }
@@ -18,8 +19,10 @@ struct InfillWriter: AnswerWriter {
     mutating func write(_ event: AnswerEvent) -> String {
         switch event {
         case .began(let index, let beginning): answers[index].beginning = beginning
-        case .text(let index, let text, _) where isStream: return chunk(text, of: index)
-        case .text(let index, let text, _): answers[index].text += text
+        case .text(let index, let text, let reports):
+            guard !isStream else { return chunk(text, reports.map(\.chosen.id), of: index) }
+            answers[index].text += text
+            answers[index].ids += reports.map(\.chosen.id)
         case .ended(let index, let end):
             var line = selected(result(of: index, end))
             line.addVerification(of: [end])
@@ -32,7 +35,7 @@ struct InfillWriter: AnswerWriter {
     }
 
     func keepalive() -> String {
-        answers.firstIndex { $0.result == nil }.map { chunk("", of: $0) } ?? ""
+        answers.firstIndex { $0.result == nil }.map { chunk("", [], of: $0) } ?? ""
     }
 
     func finish() -> String {
@@ -40,10 +43,11 @@ struct InfillWriter: AnswerWriter {
         return isStream ? "" : answers.count == 1 ? results : "[\(results)]"
     }
 
-    private func chunk(_ text: String, of index: Int) -> String {
+    private func chunk(_ text: String, _ ids: [Int], of index: Int) -> String {
         var line = JSONLine()
         line.add("index", index)
         line.add("content", text)
+        line.add("tokens", ids)
         line.add("stop", false)
         return "data: \(line.text)\n\n"
     }
@@ -54,6 +58,7 @@ struct InfillWriter: AnswerWriter {
         let word = if case .stopString(let text) = end.reason { text } else { "" }
         line.add("index", index)
         line.add("content", answers[index].text)
+        line.add("tokens", answers[index].ids)
         line.add("stop", true)
         line.add("stop_type", end.reason == .stop ? "eos" : word.isEmpty ? "limit" : "word")
         line.add("stopping_word", word)
