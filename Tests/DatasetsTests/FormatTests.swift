@@ -1,6 +1,7 @@
 import Datasets
 import Foundation
 import Primitives
+import Tables
 import Testing
 import Training
 
@@ -127,8 +128,8 @@ struct FormatTests {
                 "Line 4: an assistant message before the user's first message is context, and is "
                     + "not learned.",
                 "Line 2 and 1 more: the messages after the last response are not used.",
-                "These fields are ignored: 'source'.",
             ])
+        #expect(dataset.omissions.phrases == ["1 unused column: 'source'"])
     }
 
     @Test func `content that would be dropped stops the run, unless the format is given`() throws {

@@ -1,4 +1,5 @@
 import Datasets
+import Tables
 import Testing
 
 /// Tests which unread fields stop a run. Each file has eight rows, with their number for `#`.
@@ -15,7 +16,6 @@ struct UnusedFieldTests {
         pair + #", "x": "Is bridge # open?""#, pair + #", "x": ["Bridge # is shut."]"#,
         pair + #", "x": "议会决定关闭第#座桥""#, pair + #", "x": "Reply #, and more of it""#,
         #""text": "How is #?", "x": "Fine, says #""#,
-        #""instruction": "Sum up", "output": "Reply #", "x": {"body": "Story number #"}"#,
     ])
     func `unused text that varies stops a run, whatever its name`(fields: String) throws {
         #expect(try verdict(fields).contains("'x' looks like content"))
@@ -32,6 +32,64 @@ struct UnusedFieldTests {
         #expect(try verdict(fields) == "accepted")
     }
 
+    private static let same = #""instruction": "Grade the score", "output": "Reply #""#
+    private static let poem = #""instruction": "Write a poem", "output": "Poem #""#
+
+    @Test(arguments: [
+        (same + #", "x": "c#cc1""#, "'x'"), (same + #", "x": #"#, "'x'"),
+        (same + #", "x": [#, 2]"#, "'x'"), (same + #", "date": "2024-01-1#""#, "'date'"),
+        (same + #", "meta": {"id": #, "In": "a#"}"#, "'meta.In'"),
+        (same + #", "id": #, "score": #"#, "'score'"),
+        (#""prompt": "Give the plural", "completion": "cat#s", "x": "cat#""#, "'x'"),
+        (chat("Name it", "Reply #").dropFirst().dropLast() + #", "x": #"#, "'x'"),
+        (
+            #""messages": [{"role": "user", "content": "Name it", "x": #}, "#
+                + #"{"role": "assistant", "content": "Reply #", "y": #}]"#, "'x'"
+        ),
+    ])
+    func `a field that tells equal prompts apart stops a run`(fields: String, name: String) throws {
+        #expect(try verdict(fields).contains("differ in \(name), which"))
+    }
+
+    @Test func `inputs are found beside several instructions, and if they only work together`()
+        throws
+    {
+        let rows = (0..<48).map { "Task \($0 / 4),\($0 % 2),\($0 / 2 % 2),\($0 % 2 + $0 / 2 % 2)" }
+        let table = (["Instruction,m,n,output"] + rows).joined(separator: "\n")
+        let model = try TestModel()
+        #expect(model.refusal(of: table.utf8).contains("differ in 'm', 'n', which"))
+        #expect(
+            model.refusal(of: table.replacing(",n,", with: ",id,").utf8).hasSuffix(
+                "--column prompt=Instruction --column context=m --column response=output, or "
+                    + "leave it out with --format alpaca."))
+        #expect(
+            try model.read(table, format: .alpaca).omissions.phrases
+                == ["2 unused columns: 'm', 'n'"])
+    }
+
+    @Test(arguments: [
+        poem + #", "rowID": "a#", "created_at": 170#, "score": 0.#, "kind": "verse""#,
+        poem + #", "time": "2024-01-02 10:0#", "_id": {"$oid": "a#"}, "meta": {"ratings": [#]}"#,
+        poem + #", "text": "Human: Write a poem Bot: Poem #""#,
+        #""instruction": "Greet", "output": "Hello", "x": #"#,
+        #""system": "Be no. #", "instruction": "Greet", "output": "Hello #", "x": #"#,
+    ])
+    func `several good responses may have IDs, times and scores`(fields: String) throws {
+        #expect(try verdict(fields) == "accepted")
+    }
+
+    @Test func `a stray repetition stops a run only for a column that few others have`() throws {
+        func refusal(columnFrom first: Int) throws -> String {
+            let rows = (0..<30).map {
+                "Task \(min($0, 28)),Reply \($0),\($0 < first ? "" : "\($0)")"
+            }
+            let table = (["prompt,response,x"] + rows).joined(separator: "\n")
+            return try TestModel().refusal(of: table.utf8)
+        }
+        #expect(try refusal(columnFrom: 0) == "accepted")
+        #expect(try refusal(columnFrom: 29).contains("line 30 of data"))
+    }
+
     @Test func `a mark on a response is honored, or stops the run`() throws {
         let (model, record) = (try TestModel(), chat("a", "Wrong", "b", "Right"))
         func marked(_ field: String) -> String {
@@ -44,6 +102,6 @@ struct UnusedFieldTests {
             #expect(model.refusal(of: text.utf8).contains("'x' marks some responses"))
             #expect(try model.read(text, format: .chat).examples.count == 1)
         }
-        #expect(try model.read(marked(#""x": "me""#)).notes == ["These fields are ignored: 'x'."])
+        #expect(try model.read(marked(#""x": "me""#)).omissions.phrases == ["1 unused column: 'x'"])
     }
 }

@@ -56,11 +56,51 @@ import Testing
             embed d; bored embed --output p --file d/train-2.csv d/train-10.csv vectors
             cmp o p; head -n 1 o; rerank d --dry-run
             bored train boredling --examples d/train-2.csv --examples d/train-10.csv --dry-run
-            """#, 0, #"{"file":"d/train-2.csv","line":2,"#, "rerank 2 texts", "read 2 examples")
+            """#, 0, #"{"file":"d/train-2.csv","line":2,"#, "rerank 2 texts", "read 2 examples",
+            "2 files: d/README.md, d/_SUCCESS)", "1 hidden file: d/.hidden)")
         try check("embed d d/train-2.csv", 1, "given twice")
         try check("bored embed vectors --file d --output d/o", 1, "would become input")
         try check(#"printf 'text\na,b' > d/test.csv; embed d"#, 1, "Line 2 of d/test.csv")
         try check("bored train boredling --examples d --dry-run", 1, "d/test.csv would be trained")
+    }
+
+    @Test func `pages are kept among documents, and left out beside a table of any name`() throws {
+        try check(
+            #"""
+            mkdir -p m/a m/_build t; echo One > m/a/use.rst; ln -s a/use.rst m/README.rst
+            for name in a/README.md _index.md _config.yml LICENSE; do echo Two > m/$name; done
+            : > m/z.rst; embed m --dry-run; bored train boredling --examples m --dry-run
+            """#, 0, "embed 3 texts", "read 3 examples", "1 directory: m/_build)",
+            "3 files: m/LICENSE, m/README.rst, m/_config.yml)", "1 empty file: m/z.rst)")
+        try check("echo Card > t/README.md; embed t", 1, "1 file: t/README.md. Name any")
+        try check(
+            #"echo '{"text": "a"}' > t/part-0; embed t --dry-run"#, 0, "embed 1 text.",
+            "(leaving out 1 file: t/README.md)")
+    }
+
+    @Test func `a training run that began without the pages says how to resume it`() throws {
+        try check(
+            #"""
+            train() { bored train boredling --examples m --output t --steps 1; }
+            mkdir m; echo One > m/a.md; train; echo Two > m/README.md; train
+            """#, 1, "Releases before 0.3.0 left out m/README.md. To resume")
+    }
+
+    @Test func `every command names the columns and rows that it leaves out`() throws {
+        try check(
+            #"""
+            printf '\357\273\277text,reply,n\nPines,a,1\n\n' | gzip > a.gz; cat a.gz a.gz > j.csv.gz
+            echo ,b,2 | gzip >> j.csv.gz; rerank j.csv.gz --skip-bad-lines --dry-run
+            """#, 0, "rerank 2 texts", "2 unused columns: 'reply', 'n')",
+            "1 repeated header: line 4 of j.csv.gz)", "2 blank rows: line 3 of",
+            "1 bad row: line 7 of")
+        try check(
+            "bored train boredling --examples j.csv.gz --column prompt=text --column "
+                + "response=reply --skip-bad-lines --dry-run", 0, "1 unused column: 'n')",
+            "1 repeated header", "1 bad row: line 7 of")
+        try check(
+            "mkdir b; echo > b/a.jsonl; : > b/_x.jsonl; bored batch b --dry-run", 1,
+            "1 file: b/_x.jsonl)", "1 empty file: b/a.jsonl)")
     }
 
     @Test func `a ranking's cells stay in place`() throws {

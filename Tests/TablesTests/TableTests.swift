@@ -99,6 +99,45 @@ struct TableTests {
         #expect(try read("Plain text, really\nis prose", as: "x").count == 2)
     }
 
+    @Test(arguments: [
+        ("x.csv", "id,text\r\n1,a\r\n"), ("x.csv", "id,text\n1,a"), ("x.tsv", "id\ttext\n1\ta"),
+        ("x.csv", "\"id\",\"text\"\n\"1\",\"a\""), ("x.csv", "sep=;\nid;text\n1;a"),
+        ("x.csv", "text\na\n"), ("x.csv", "text\na"), ("x.txt", "a\n"), ("x", #"{"text":"a"}"#),
+    ])
+    func `files with byte order marks can be joined`(name: String, text: String) throws {
+        func values(_ text: String) throws -> [JSONValue] {
+            try rows(Array(text.utf8), as: name, partSize: 1 << 16).map { try $0.value.get() }
+        }
+        let (one, mark) = (try values(text), "\u{FEFF}")
+        #expect(one.count == 1)
+        #expect(try values(mark + mark + text + mark + text + mark + text) == one + one + one)
+    }
+
+    @Test(arguments: ["text,id", "ID,Text", "\u{FEFF}id,body"])
+    func `a joined file with another header is refused`(header: String) throws {
+        #expect(
+            try read("id,text\n\(header)\na,1", as: "x.csv")
+                == [
+                    "2 The row looks like the header of a joined file, and differs from the first.!"
+                ])
+    }
+
+    @Test func `rows and files that are passed over are counted and named`() throws {
+        let files = [
+            "a.csv": "n,s\n\n,\n1,a\nn,s\n", "b.csv": "n,s\n", "c.json": "\n\n \n{\"n\":\n\n2}\n",
+        ]
+        var table = try JoinedTable(files: files.keys.sorted()) { name throws(TableError) in
+            try TableReader(name, hints: .init(), bytes: Array((files[name] ?? "").utf8))
+        }
+        while try table.next() != nil {}
+        #expect(
+            table.omissions.phrases == [
+                "1 empty file: b.csv",
+                "5 blank rows: line 2 of a.csv, line 3 of a.csv, line 1 of c.json, line 2 of "
+                    + "c.json and 1 more", "1 repeated header: line 5 of a.csv",
+            ])
+    }
+
     @Test func `quotes in TSV that was not quoted stay text`() throws {
         let rows = try read("id\ttext\n1\t\"Hi\" she said\n2\t\"open\n3\tshut\"\n", as: "x.tsv")
         #expect(rows.count == 3 && rows[0].contains(#"\"Hi\" she"#) && rows[1].contains(#"\"open"#))

@@ -10,6 +10,8 @@ struct DelimitedScanner: RowScanner {
 
     var index = 0
     var isShort = false
+    var omissions = Omissions()
+    private let file: String
     private var line = 1
     private var separator: UInt8 = 0x09
     private let isTSV: Bool
@@ -17,23 +19,26 @@ struct DelimitedScanner: RowScanner {
     private let rowByteLimit: Int
     /// The columns' names, once the first row has been read.
     private var names: [String]?
-    /// The cells of the header, if the file has one.
-    private var header: [ArraySlice<UInt8>]?
+    private var header: Header?
+    /// How the same file would start after a byte order mark. It ends a row that lacks a line end.
+    private var joint: [UInt8] = []
     /// Whether a space follows each separator of the header, and so is not part of any cell.
     private var isSpaced = false
     /// Whether the last row was the first of a file without a header, and had only short words.
     private var followsWords = false
 
     /// - Parameter start: The start of the file, whose first line shows the separator of CSV.
-    init(start: [UInt8], isTSV: Bool, hints: TableReader.Hints) {
+    init(file: String, start: [UInt8], isTSV: Bool, hints: TableReader.Hints) {
+        self.file = file
         (self.isTSV, hasHeader, rowByteLimit) = (isTSV, hints.hasHeader, hints.rowByteLimit)
+        let first = start.drop { $0 == lineFeed }.prefix { $0 != lineFeed }
+        if hasHeader { joint = TextEncoding.utf8.mark + first + [lineFeed] }
         guard !isTSV else { return }
         // Excel reads and writes such a line.
         if start.starts(with: "sep=".utf8), start.count > 5, start[5] == lineFeed {
             (separator, index, line) = (start[4], 6, 2)
             return
         }
-        let first = start.drop { $0 == lineFeed }.prefix { $0 != lineFeed }
         let unquoted = first.split(separator: Self.quote, omittingEmptySubsequences: false)
             .enumerated().flatMap { $0 % 2 == 0 ? $1 : [] }
         let counts = ",;\t|".utf8.map { byte in (byte, unquoted.count { $0 == byte }) }
@@ -47,7 +52,12 @@ struct DelimitedScanner: RowScanner {
             do throws(RowProblem) {
                 row.hidesOthers = true
                 let cells = try cells(in: text)
-                if cells.allSatisfy({ $0.allSatisfy(isSpace) }) { continue }
+                let isMarked = droppingMarks(text[start...]).startIndex > start
+                if isMarked { omissions.hasInnerMarks = true }
+                if cells.allSatisfy({ $0.allSatisfy(isSpace) }) {
+                    omissions.add(.blankRow, at: RowLocation(file: file, line: first))
+                    continue
+                }
                 row.hidesOthers = names == nil
                 guard index - start <= rowByteLimit else {
                     throw .tooLarge(rowByteLimit)
@@ -77,15 +87,18 @@ struct DelimitedScanner: RowScanner {
                     names = try Self.names(named)
                     isSpaced = isHeader && cells.dropFirst().allSatisfy { $0.first == 0x20 }
                     if isHeader {
-                        header = cells.map(trimmed)
+                        header = Header(cells)
                         continue
                     }
                 }
-                row.hidesOthers = false
-                // Concatenated files repeat their header.
-                if cells.count > 1, header?.elementsEqual(cells.lazy.map(trimmed)) == true {
+                row.hidesOthers = true
+                if try header?.isRepeated(by: cells, isMarked: isMarked) == true {
+                    omissions.add(.repeatedHeader, at: RowLocation(file: file, line: first))
                     continue
                 }
+                // A joined file also repeats the line that names its separator.
+                if cells.count == 2, cells[1].isEmpty, strings[0] == "sep=" { continue }
+                row.hidesOthers = false
                 row.value = .success(try object(of: strings))
             } catch {
                 row.value = .failure(error)
@@ -99,7 +112,7 @@ struct DelimitedScanner: RowScanner {
     /// The number of rows among the first 20 that have equally many cells, or 0 if the text is more
     /// like prose, whose commas vary in number, and are followed by a space or group digits.
     static func rowCount(ofTableIn text: [UInt8]) -> Int {
-        var scanner = Self(start: text, isTSV: false, hints: .init())
+        var scanner = Self(file: "", start: text, isTSV: false, hints: .init())
         var rows: [[ArraySlice<UInt8>]] = []
         while rows.count < 20, scanner.index < text.count, let cells = try? scanner.cells(in: text)
         {
@@ -149,11 +162,15 @@ struct DelimitedScanner: RowScanner {
     /// Reads the cells of the row at `index`, and moves past it.
     private mutating func cells(in text: [UInt8]) throws(RowProblem) -> [ArraySlice<UInt8>] {
         var cells: [ArraySlice<UInt8>] = []
+        index = droppingMarks(text[index...]).startIndex
         while cells.count < Limits.tableColumnCount {
             if let cell = try quotedCell(in: text) {
                 cells.append(cell)
             } else {
-                let cell = text[index...].prefix { $0 != separator && $0 != lineFeed }
+                var cell = text[index...].prefix { $0 != separator && $0 != lineFeed }
+                if let end = cell.indices.first(where: { isJoint(at: $0, in: text) }) {
+                    cell = cell[..<end]
+                }
                 let isPadded = isSpaced && !cells.isEmpty && cell.first == 0x20
                 cells.append(cell.dropFirst(isPadded ? 1 : 0))
                 index = cell.endIndex
@@ -162,12 +179,19 @@ struct DelimitedScanner: RowScanner {
                 isShort = true
                 return cells
             }
+            if isJoint(at: index, in: text) { return cells }
             index += 1
             guard text[index - 1] == lineFeed else { continue }
             line += 1
             return cells
         }
         throw RowProblem("The row has over \(Limits.tableColumnCount) cells.", "Remove some.")
+    }
+
+    private mutating func isJoint(at position: Int, in text: [UInt8]) -> Bool {
+        guard text[position] == 0xEF, !joint.isEmpty else { return false }
+        isShort = isShort || position + joint.count > text.count
+        return text[position...].starts(with: joint)
     }
 
     /// Reads the cell at `index` if it is quoted. People also write a space after a comma.
@@ -188,7 +212,10 @@ struct DelimitedScanner: RowScanner {
             end += 1
         }
         if !isTSV { end = text[end...].drop { $0 == 0x20 }.startIndex }
-        guard isClosed, end == text.count || text[end] == separator || text[end] == lineFeed else {
+        guard isClosed,
+            end == text.count || text[end] == separator || text[end] == lineFeed
+                || isJoint(at: end, in: text)
+        else {
             if isTSV { return nil }
             throw RowProblem(
                 isClosed
@@ -197,5 +224,42 @@ struct DelimitedScanner: RowScanner {
         }
         (index, line) = (end, line + cell.count { $0 == lineFeed })
         return cell
+    }
+}
+
+/// The first row of CSV or TSV, which recurs where files have been joined.
+private struct Header {
+    private let cells: [ArraySlice<UInt8>]
+    /// The names in lowercase, except for numbers, which a row may have too.
+    private let words: Set<[UInt8]>
+
+    init(_ cells: [ArraySlice<UInt8>]) {
+        self.cells = cells.map(trimmed)
+        words = Set(
+            self.cells.filter { !$0.isEmpty && Double(String(decoding: $0, as: UTF8.self)) == nil }
+                .map(Self.folded))
+    }
+
+    private static func folded(_ cell: ArraySlice<UInt8>) -> [UInt8] {
+        trimmed(cell).prefix(64).map { (0x41...0x5A).contains($0) ? $0 + 0x20 : $0 }
+    }
+
+    /// Throws for another file's header, whose rows would be read into the wrong columns.
+    ///
+    /// - Parameter isMarked: Whether a byte order mark shows that a file starts with this row.
+    func isRepeated(by row: [ArraySlice<UInt8>], isMarked: Bool) throws(RowProblem) -> Bool {
+        // A list of words may contain the name of its column.
+        guard row.count > 1 || isMarked else { return false }
+        if cells.elementsEqual(row.lazy.map(trimmed)) { return true }
+        let names = row.lazy.map(Self.folded)
+        let isHeader =
+            isMarked
+            ? names.contains(where: words.contains)
+            : row.count == cells.count && names.allSatisfy(words.contains)
+                && Set(names).count == row.count
+        guard isHeader else { return false }
+        throw RowProblem(
+            "The row looks like the header of a joined file, and differs from the first.",
+            "Give the files separately or, if the row is data, rename the columns.")
     }
 }

@@ -6,6 +6,8 @@ import Primitives
 struct JSONScanner: RowScanner {
     var index = 0
     var isShort = false
+    var omissions = Omissions()
+    private let file: String
     private let hints: TableReader.Hints
     private var line = 1
     /// The number of bytes before `index` on its line, and of those that are its indentation.
@@ -20,7 +22,7 @@ struct JSONScanner: RowScanner {
     private static let byColumns = RowProblem(
         "The table is stored by columns.", "In pandas, write it with to_json(orient='records').")
 
-    init(hints: TableReader.Hints) { self.hints = hints }
+    init(file: String, hints: TableReader.Hints) { (self.file, self.hints) = (file, hints) }
 
     mutating func next(in text: [UInt8]) -> TableRow? {
         skipSeparators(in: text)
@@ -68,10 +70,11 @@ struct JSONScanner: RowScanner {
                 (isInArray, mayOpenArray) = (true, false)
             } else if byte == UInt8(ascii: "]"), isInArray {
                 (isInArray, mayOpenArray) = (false, true)
-            } else if byte == 0xEF, text[index...].starts(with: TextEncoding.utf8.mark) {
-                // Concatenated files keep their marks.
-                index += TextEncoding.utf8.mark.count
+            } else if case let end = droppingMarks(text[index...]).startIndex, end > index {
+                index = end
                 continue
+            } else if byte == lineFeed, column == indentation, !isInArray {
+                omissions.add(.blankRow, at: RowLocation(file: file, line: line))
             } else if !isSpace(byte), byte != UInt8(ascii: ",") {
                 return
             }
@@ -140,7 +143,7 @@ struct JSONScanner: RowScanner {
     private mutating func endOfDamage(in text: [UInt8]) -> Int {
         var end = text[index...].firstIndex(of: lineFeed) ?? text.count
         while isOpening(text[index]), end < text.count {
-            let next = text[(end + 1)...].prefix { $0 != lineFeed }
+            let next = droppingMarks(text[(end + 1)...].prefix { $0 != lineFeed })
             guard let first = next.firstIndex(where: { !isSpace($0) }) else {
                 end = next.endIndex
                 continue

@@ -13,12 +13,25 @@ public struct JoinedTable {
     private var columns: [String]?
     /// The first file that had rows, with which the others must agree.
     private var first: (name: String, format: TableFormat, columns: [String])?
-    private var hasEnded = false
+    private var (hasEnded, hasRows) = (false, false)
+    /// What was left out before the current file.
+    private var earlier: Omissions
+
+    /// The files and rows that have been left out so far.
+    public var omissions: Omissions {
+        var all = earlier
+        all.add(reader.omissions)
+        return all
+    }
 
     /// Opens the first of at least one file.
-    public init(files: [String], open: @escaping (String) throws(TableError) -> TableReader)
-        throws(TableError)
-    {
+    ///
+    /// - Parameter omissions: What was left out in finding the files.
+    public init(
+        files: [String], omissions: Omissions = Omissions(),
+        open: @escaping (String) throws(TableError) -> TableReader
+    ) throws(TableError) {
+        earlier = omissions
         (self.files, self.open, reader) = (files, open, try open(files[0]))
         name = reader.name + (files.count > 1 ? " (and \(files.count - 1) more)" : "")
     }
@@ -28,13 +41,14 @@ public struct JoinedTable {
     public mutating func next() throws(TableError) -> TableRow? {
         while !hasEnded {
             guard let row = try reader.next() else {
+                if !hasRows { earlier.add(.emptyFile, reader.name) }
                 hasEnded = try !openNextFile()
                 continue
             }
             if files.count > 1, case .success(let value) = row.value {
                 columns = (columns ?? value.object?.keys ?? []).filter { value[$0] != nil }
             }
-            hasEnded = row.hidesOthers
+            (hasEnded, hasRows) = (row.hidesOthers, true)
             return row
         }
         return nil
@@ -44,7 +58,7 @@ public struct JoinedTable {
     public mutating func openNextFile() throws(TableError) -> Bool {
         if let columns = columns.take() { try compare(columns) }
         guard index + 1 < files.count else { return false }
-        index += 1
+        (index, hasRows, earlier) = (index + 1, false, omissions)
         reader = try open(files[index])
         return true
     }

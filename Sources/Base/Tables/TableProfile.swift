@@ -125,6 +125,16 @@ public struct ColumnProfile: Sendable {
     }
 }
 
+extension JSONValue {
+    /// A hash of the value's numbers and texts, which may continue that of earlier values.
+    package func fingerprint(after earlier: UInt64 = 0) -> UInt64 {
+        var measure = Measure()
+        measure.hash ^= earlier
+        measure.add(self)
+        return measure.hash
+    }
+}
+
 /// The size, the kind and an FNV-1a hash of what is in a cell.
 private struct Measure {
     var byteCount = 0

@@ -56,6 +56,9 @@ public struct TableReader {
     private var scanner: any RowScanner
     private var hasEnded = false
 
+    /// The rows that have been passed over so far.
+    public var omissions: Omissions { scanner.omissions }
+
     /// Reads the start of a file. Throws if it is neither a table nor plain text.
     ///
     /// - Parameter name: The file's name, for messages and as a hint at its format.
@@ -67,11 +70,11 @@ public struct TableReader {
             ?? Self.format(of: window.bytes, knownColumns: hints.knownColumns)
         scanner =
             switch format {
-            case .plain: LineScanner()
-            case .json: JSONScanner(hints: hints)
+            case .plain: LineScanner(file: name)
+            case .json: JSONScanner(file: name, hints: hints)
             case .csv, .tsv:
                 DelimitedScanner(
-                    start: window.bytes, isTSV: format == .tsv, hints: hints)
+                    file: name, start: window.bytes, isTSV: format == .tsv, hints: hints)
             }
     }
 
@@ -161,14 +164,23 @@ public struct TableReader {
 private struct LineScanner: RowScanner {
     var index = 0
     var isShort = false
+    var omissions = Omissions()
+    private let file: String
     private var line = 0
+
+    init(file: String) { self.file = file }
 
     mutating func next(in text: [UInt8]) -> TableRow? {
         while index < text.count {
             let end = text[index...].firstIndex(of: lineFeed) ?? text.count
-            let bytes = trimmed(text[index..<end])
+            let unmarked = droppingMarks(text[index..<end])
+            if unmarked.startIndex > index { omissions.hasInnerMarks = true }
+            let bytes = trimmed(unmarked)
             (index, line, isShort) = (min(end + 1, text.count), line + 1, end == text.count)
-            guard !bytes.isEmpty else { continue }
+            guard !bytes.isEmpty else {
+                omissions.add(.blankRow, at: RowLocation(file: file, line: line))
+                continue
+            }
             let string = String(validating: bytes, as: UTF8.self)
             return TableRow(
                 line: line, value: string.map { .success(.string($0)) } ?? .failure(.notUTF8))

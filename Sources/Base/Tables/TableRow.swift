@@ -1,4 +1,5 @@
 public import JSON
+import Primitives
 
 /// A row of a table, or the reason why it can't be read.
 public struct TableRow: Sendable {
@@ -72,10 +73,17 @@ public func quoted(_ text: String) -> String {
 
 /// Lists the names of some columns for a message.
 public func quoted(columns: [String]) -> String {
-    columns.prefix(12).map(quoted).joined(separator: ", ") + (columns.count > 12 ? " and more" : "")
+    Omissions.list(columns.prefix(Limits.namedColumnCount).map(quoted), of: columns.count)
 }
 
 @inlinable package var lineFeed: UInt8 { 0x0A }
+
+/// Drops the byte order marks at the start of a line, which files keep when they are joined.
+package func droppingMarks(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+    var rest = bytes
+    while rest.first == 0xEF, rest.starts(with: TextEncoding.utf8.mark) { rest = rest.dropFirst(3) }
+    return rest
+}
 
 /// Whether a byte is whitespace in JSON.
 @inlinable package func isSpace(_ byte: UInt8) -> Bool {

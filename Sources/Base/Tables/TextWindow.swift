@@ -54,6 +54,7 @@ struct TextWindow {
         let (encoding, markByteCount) = TextEncoding.detect(in: start, sampleByteCount: 4)
         append(decoder.read(markByteCount > 0 || encoding == .utf8 ? start : encoding.mark + start))
         if isComplete { append(decoder.finish()) }
+        bytes.removeFirst(droppingMarks(bytes[...]).startIndex)
         let sample = bytes.prefix(4_096)
         guard 100 * sample.count(where: { $0 < 0x09 }) <= sample.count else {
             throw TableError("\(name) does not look like text. Save it in UTF-8.")
@@ -89,6 +90,8 @@ protocol RowScanner {
     /// Whether the last call has looked at the end of the window, so that more text could change
     /// its result.
     var isShort: Bool { get set }
+    /// The rows that it has passed over.
+    var omissions: Omissions { get }
 
     mutating func next(in text: [UInt8]) -> TableRow?
 }

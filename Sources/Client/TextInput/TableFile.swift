@@ -31,10 +31,18 @@ extension TableReader {
     }
 }
 
+extension TableFormat {
+    /// Whether a file's name shows it to be a table.
+    public static func isTable(_ path: String) -> Bool {
+        TableFormat(fileName: path) != nil || path.hasSuffix(".parquet")
+    }
+}
+
 extension JoinedTable {
-    /// Opens files, and the files in directories, as one table.
-    public init(paths: [String], hints: TableReader.Hints) throws(TableError) {
-        try self.init(files: try InputPaths.files(in: paths)) { path throws(TableError) in
+    /// Opens files as one table.
+    public init(files: [String], omissions: Omissions, hints: TableReader.Hints) throws(TableError)
+    {
+        try self.init(files: files, omissions: omissions) { path throws(TableError) in
             try TableReader(path: path, hints: hints)
         }
     }

@@ -28,7 +28,7 @@ public struct TextRows {
     public struct Reader {
         fileprivate var table: JoinedTable
         fileprivate let layout: Layout
-        fileprivate var skippedCount = 0
+        fileprivate var badRows = Omissions()
     }
 
     /// The layout, with the columns that the values have shown.
@@ -36,7 +36,7 @@ public struct TextRows {
     public private(set) var name = ""
     public private(set) var first: Row?
     public private(set) var count = 0
-    public private(set) var skippedCount = 0
+    public private(set) var omissions: Omissions
     private let files: [String]
     private let namesFiles: Bool
     private var hints: TableReader.Hints
@@ -46,12 +46,13 @@ public struct TextRows {
     ///
     /// - Parameter take: Is given each usable row.
     public init(paths: [String], layout: Layout, take: (Row) throws -> Void = { _ in }) throws {
-        let files = try InputPaths.files(in: paths)
-        (self.files, self.layout, namesFiles) = (files, layout, files != [paths[0]])
         hints = TableReader.Hints(format: layout.format)
         hints.knownColumns = TextColumns.textNames + layout.textColumns.map { $0.lowercased() }
         hints.hasHeader =
             layout.textColumns.isEmpty || layout.textColumns.contains { UInt($0) == nil }
+        let input = try InputPaths(paths, hints: hints)
+        (files, omissions) = (input.files, input.omissions)
+        (self.layout, namesFiles) = (layout, input.files != [paths[0]])
         for path in files where path == "-" || Files.byteCount(path) == nil {
             pipes[path] = try InputFile(path)
             try pipes[path]?.keep()
@@ -62,7 +63,8 @@ public struct TextRows {
             (first, count) = (first ?? row, count + 1)
             try take(row)
         }
-        skippedCount = rows.skippedCount
+        omissions.add(rows.table.omissions)
+        omissions.add(rows.badRows)
         guard count > 0 else {
             throw TableError("\(name) has no text. Give one text per line, or a table.")
         }
@@ -109,6 +111,12 @@ public struct TextRows {
         }
         guard profile.rowCount > 0 else { return (layout.textColumns, layout.idColumn) = ([], nil) }
         try TextColumns(profile: profile, name: name, isJSON: isJSON).complete(&layout)
+        for column in profile.columns
+        where column.valueCount > 0 && column.name != layout.idColumn
+            && !layout.textColumns.contains(column.name)
+        {
+            omissions.add(.column, quoted(column.name))
+        }
     }
 }
 
@@ -126,7 +134,7 @@ extension TextRows.Reader {
     )
         throws(TableError)
     {
-        skippedCount += 1
+        badRows.add(.badRow, at: row.location)
         if layout.skipsBadRows, !row.hidesOthers { return }
         var sentences = ["\(row.location.capitalized): \(problem.cause)", problem.remedy]
         if !row.hidesOthers { sentences.append("To do without such rows, add --skip-bad-lines.") }

@@ -19,6 +19,7 @@ public struct Dataset: Sendable {
     public var badLineCount = 0
     /// Sentences for the user about how the usable records were read.
     public var notes: [String] = []
+    public var omissions = Omissions()
 
     init() {}
 
@@ -71,6 +72,6 @@ public struct Dataset: Sendable {
                 "\(table.reader.name) is plain text, which has no columns. If it is a table, end "
                     + "its name with .jsonl, .csv or .tsv.")
         }
-        self = try builder.finish()
+        self = try builder.finish(table)
     }
 }

@@ -90,12 +90,14 @@ struct DatasetBuilder {
             if String(validating: text[start..<end], as: UTF8.self) == nil {
                 add(Problem(.notUTF8), line: line)
             } else {
-                valid += text[start..<end]
+                let unmarked = droppingMarks(text[start..<end])
+                if unmarked.startIndex > start { dataset.omissions.hasInnerMarks = true }
+                valid += unmarked
             }
             if end < text.count { valid.append(lineFeed) }
             (start, line) = (end + 1, line + 1)
         }
-        guard !valid.allSatisfy(isSpace) else { return }
+        guard !valid.allSatisfy(isSpace) else { return dataset.omissions.add(.emptyFile, file) }
         do { try addDocument(valid, format: .plain, line: 1) } catch { add(error, line: 1) }
         try checkSize()
     }
@@ -151,6 +153,7 @@ struct DatasetBuilder {
             file: file == name ? nil : file, line: line, item: item, cause: problem.cause,
             remedy: problem.remedy)
         dataset.badLineCount += 1
+        dataset.omissions.add(.badRow, at: RowLocation(file: file, line: line, item: item))
         if dataset.badLines.count < Limits.describedBadLineCount { dataset.badLines.append(bad) }
         if let length = problem.neededLength {
             overlong = (overlong.count + 1, max(overlong.length, length))
@@ -178,7 +181,7 @@ struct DatasetBuilder {
     // MARK: the report
 
     /// Throws if no record was usable.
-    func finish() throws(DatasetError) -> Dataset {
+    func finish(_ table: JoinedTable) throws(DatasetError) -> Dataset {
         let formats = DatasetFormat.allCases.compactMap { format in
             formatCounts[format].map { (format: format, count: $0) }
         }
@@ -214,10 +217,8 @@ struct DatasetBuilder {
             let place = first.file == name ? "Line \(first.line)" : first.capitalized
             dataset.notes.append(remark.note(at: place + others))
         }
-        if !unused.names.isEmpty {
-            let names = unused.names.map(quoted).joined(separator: ", ")
-            dataset.notes.append("These fields are ignored: \(names).")
-        }
+        dataset.omissions.add(table.omissions)
+        dataset.omissions.add(unused.omissions)
         dataset.notes += lengthNote
         return dataset
     }

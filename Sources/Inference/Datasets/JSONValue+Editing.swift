@@ -11,6 +11,11 @@ extension JSONValue {
     /// An object's member, unless it is null. Tables exported as JSON have nulls for empty cells.
     func given(_ name: String) -> JSONValue? { self[name].flatMap { $0 == .null ? nil : $0 } }
 
+    /// Whether the value is one of the ways to write an empty cell.
+    var isMissing: Bool {
+        self == .null || self == .array([]) || string?.isBlank == true || number?.isNaN == true
+    }
+
     /// A copy of an object with one member replaced or added.
     func setting(_ name: String, _ value: JSONValue) -> JSONValue {
         var object = object ?? JSONObject()
@@ -37,6 +42,13 @@ extension JSONValue {
     func forEachString(_ body: (String) -> Void) {
         if let string { body(string) }
         for value in array ?? object?.values ?? [] { value.forEachString(body) }
+    }
+
+    /// All nested strings, one after another.
+    var joinedStrings: String {
+        var text = ""
+        forEachString { text += $0 }
+        return text
     }
 
     /// The value's type for a message, such as `a list`.

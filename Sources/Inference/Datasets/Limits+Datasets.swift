@@ -16,8 +16,9 @@ extension Limits {
     public static let datasetRenderingCount = 256
     /// The number of bad lines that are described. Further ones are only counted.
     public static let describedBadLineCount = 40
-    /// The number of ignored fields that a note names.
-    public static let namedIgnoredFieldCount = 12
     /// The number of a record's unused fields whose values are examined.
     static let watchedFieldCount = 256
+    /// The number of different prompts whose responses are compared. After that many, the
+    /// comparison starts again with the next.
+    static let watchedPromptCount = 65_536
 }

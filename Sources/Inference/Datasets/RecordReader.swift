@@ -40,9 +40,14 @@ struct RecordReader {
         "translation",
     ]
 
+    /// A value with its name in lowercase or from `--column`, and its column as the file has it.
+    typealias Field = (name: String, value: JSONValue, column: String)
+
     private let record: JSONValue
     /// The fields that are not null and have not been read yet.
-    private(set) var fields: [(name: String, value: JSONValue)]
+    private(set) var fields: [Field]
+    /// The columns that have been read, in that order.
+    private(set) var readColumns: [String] = []
     /// The unread fields of the messages that the record lists.
     private(set) var messages: [(unknown: [(String, JSONValue)], isLearned: Bool)] = []
 
@@ -54,7 +59,7 @@ struct RecordReader {
         fields = []
         for (field, column) in columns {
             if let found = all.first(where: { $0.name == column.lowercased() }) {
-                fields.append((field, found.value))
+                fields.append((field, found.value, found.column))
             } else if record.object?.keys.contains(where: { $0.lowercased() == column.lowercased() }
             )
                 != true
@@ -70,16 +75,20 @@ struct RecordReader {
         self.record = record
         let object = record.array == nil ? record.object : JSONValue.of(["messages": record]).object
         fields = zip(object?.keys ?? [], object?.values ?? []).filter { $1 != .null }
-            .map { ($0.lowercased(), $1) }
+            .map { ($0.lowercased(), $1, $0) }
+    }
+
+    /// The columns that have a value and have not been read, whether or not `--column` names them.
+    var unreadColumns: [String] {
+        zip(record.object?.keys ?? [], record.object?.values ?? [])
+            .filter { !$1.isMissing && !readColumns.contains($0) }.map(\.0)
     }
 
     /// An unread field whose name shows it to be content. The values of a label or a choice can't
     /// be told from metadata.
     func ignoredContentName(beside format: DatasetFormat) -> String? {
-        fields.first { name, value in
-            guard value.string?.isBlank != true,
-                value != .array([]), value.number?.isNaN != true
-            else { return false }
+        fields.first { name, value, _ in
+            guard !value.isMissing else { return false }
             return Self.contentNames.contains(name)
                 || format == .text && Self.labelNames.contains(name)
         }?.name
@@ -122,13 +131,16 @@ struct RecordReader {
             chat.tools = try MessageReader.tools(tools.value)
         }
         chat.removeNullPadding()
-        chat.variables = take(["chat_template_kwargs"])?.value.object ?? JSONObject()
+        if let variables = field(["chat_template_kwargs"])?.value.object {
+            _ = take(["chat_template_kwargs"])
+            chat.variables = variables
+        }
         return (format, .chat(chat))
     }
 
     // MARK: formats
 
-    private mutating func read(_ list: (name: String, value: JSONValue), areLearned: Bool)
+    private mutating func read(_ list: Field, areLearned: Bool)
         throws(Problem) -> [JSONValue]
     {
         let read = try MessageReader.messages(list.value, named: list.name, areLearned: areLearned)
@@ -238,13 +250,14 @@ struct RecordReader {
     // MARK: fields
 
     /// The first of the named fields that the record has.
-    private func field(_ names: [String]) -> (name: String, value: JSONValue)? {
+    private func field(_ names: [String]) -> Field? {
         names.lazy.compactMap { name in fields.first { $0.name == name } }.first
     }
 
-    private mutating func take(_ names: [String]) -> (name: String, value: JSONValue)? {
+    private mutating func take(_ names: [String]) -> Field? {
         guard let found = field(names) else { return nil }
         fields.removeAll { $0.name == found.name }
+        readColumns.append(found.column)
         return found
     }
 
@@ -255,7 +268,7 @@ struct RecordReader {
     }
 
     private mutating func optionalText(_ names: [String]) throws(Problem) -> String? {
-        guard let (name, value) = take(names) else { return nil }
+        guard let (name, value, _) = take(names) else { return nil }
         // pandas writes NaN for an empty cell.
         if value.number?.isNaN == true { return nil }
         guard let text = value.asText else {

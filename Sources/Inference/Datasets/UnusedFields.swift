@@ -2,14 +2,17 @@ import JSON
 import Primitives
 import Tables
 
-/// Watches the fields that a file's format does not read, and tells from their values whether the
-/// file's author meant them to matter.
+/// Watches the fields that a file's format does not read, and tells whether the examples need them.
+///
+/// `RepeatedPrompts` shows that by their effect. Where every prompt differs there is none to see,
+/// so a field of prose counts as content too.
 struct UnusedFields {
-    /// The first few of the fields, for a note.
-    private(set) var names: [String] = []
+    private(set) var omissions = Omissions()
+    /// The hashes of the names in `omissions`.
+    private var noted: Set<UInt64> = []
     /// The unused values, except those that repeat used ones.
     private var unused = TableProfile()
-    private var prompts = TableProfile()
+    private var repeatedPrompts = RepeatedPrompts()
     private var usedByteCount = 0
     /// How often each field has repeated the used ones, and the sizes of its templates.
     private var repeats: [String: (count: Int, templates: Set<Int>)] = [:]
@@ -20,16 +23,17 @@ struct UnusedFields {
     mutating func add(_ reader: RecordReader, _ sample: Sample, at location: RowLocation) {
         let used = UsedTexts(sample)
         usedByteCount += used.all.utf8.count
-        var (cells, prompt) = (JSONObject(), JSONObject())
-        for (name, value) in reader.fields.prefix(Limits.watchedFieldCount) {
-            note(name)
+        for column in reader.unreadColumns { note(column) }
+        var cells = JSONObject()
+        for (name, value, _) in reader.fields.prefix(Limits.watchedFieldCount) {
             if !isRepetition(value, named: name, of: used), value.string?.isTime != true {
                 cells.add(value, for: name)
             }
         }
         unused.add(cells, at: location)
-        prompt.add(.array(used.prompts.map(JSONValue.string)), for: "")
-        prompts.add(prompt, at: location)
+        if case .chat(let chat) = sample {
+            repeatedPrompts.add(chat, used, from: reader, at: location)
+        }
         // A list with an element for each message says something about those.
         let lists = reader.fields.prefix(Limits.watchedFieldCount)
             .filter { $0.value.array?.count == reader.messages.count }
@@ -37,7 +41,8 @@ struct UnusedFields {
             for (name, _) in message.unknown { note(name) }
             guard message.isLearned else { continue }
             responseCount += 1
-            for (name, value) in message.unknown + lists.map({ ($0, $1.array?[index] ?? .null) })
+            for (name, value) in message.unknown
+                + lists.map({ ($0.name, $0.value.array?[index] ?? .null) })
             where flags.count < Limits.watchedFieldCount || flags.contains(name) {
                 var counts = flags[name] ?? [0, 0, 0]
                 let number = value.bool.map { $0 ? 1 : 0 } ?? value.integer
@@ -49,6 +54,7 @@ struct UnusedFields {
 
     /// The first sign that training would not do what the author meant.
     func problem(beside format: DatasetFormat) -> Problem? {
+        if let problem = repeatedPrompts.problem(beside: format) { return problem }
         if let column = unused.columns.first(where: { isContent($0, beside: format) }),
             let cell = column.first
         {
@@ -69,8 +75,6 @@ struct UnusedFields {
         guard column.valueCount > repeats[column.name]?.count ?? 0, !column.isNumeric else {
             return false
         }
-        // If the prompts are alike, what sets the examples apart is elsewhere.
-        if prompts.columns.first?.isVaried == false, column.isVariedText { return true }
         // Objects hold metadata, and a whole document or chat may have a title.
         guard column.isProse, column.objectCount == 0 else { return false }
         let isWhole = format != .alpaca && format != .completion
@@ -82,18 +86,14 @@ struct UnusedFields {
     private mutating func isRepetition(_ value: JSONValue, named name: String, of used: UsedTexts)
         -> Bool
     {
-        var text = ""
-        value.forEachString { text += $0 }
+        let text = value.joinedStrings
         guard !text.isBlank, repeats.count < Limits.watchedFieldCount || repeats[name] != nil else {
             return false
         }
         var seen = repeats[name] ?? (0, [])
         if !used.all.resembles(part: text) {
-            let parts = used.prompts.prefix(8).flatMap { $0.utf8.split(separator: lineFeed) }
-            guard parts.prefix(8).allSatisfy({ text.resembles(part: String(Substring($0))) }) else {
-                return false
-            }
-            if used.response.map(text.resembles) != true {
+            guard used.hasPrompts(in: text) else { return false }
+            if !used.hasResponse(in: text) {
                 seen.templates.insert(text.utf8.count - used.prompts.joined().utf8.count)
                 guard seen.templates.count <= 3 else { return false }
             }
@@ -103,12 +103,17 @@ struct UnusedFields {
     }
 
     private mutating func note(_ name: String) {
-        if names.count < Limits.namedIgnoredFieldCount, !names.contains(name) { names.append(name) }
+        guard noted.count < Limits.tableColumnCount,
+            noted.insert(JSONValue.string(name).fingerprint()).inserted
+        else {
+            return
+        }
+        omissions.add(.column, quoted(name))
     }
 }
 
 /// The texts of a record that the model gets.
-private struct UsedTexts {
+struct UsedTexts {
     var all = ""
     /// The user's messages, or a document.
     var prompts: [String] = []
@@ -126,6 +131,13 @@ private struct UsedTexts {
             }
         }
     }
+
+    func hasPrompts(in text: String) -> Bool {
+        let parts = prompts.prefix(8).flatMap { $0.utf8.split(separator: lineFeed) }
+        return parts.prefix(8).allSatisfy { text.resembles(part: String(Substring($0))) }
+    }
+
+    func hasResponse(in text: String) -> Bool { response.map(text.resembles) == true }
 }
 
 extension String {
@@ -138,7 +150,7 @@ extension String {
     }
 
     /// Whether the text is like `Wed Oct 10 20:19:24 2018`.
-    fileprivate var isTime: Bool {
+    var isTime: Bool {
         utf8.count <= 40 && contains(":") && 3 * count(where: \.isNumber) >= utf8.count
     }
 }

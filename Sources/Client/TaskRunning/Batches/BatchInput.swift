@@ -11,13 +11,16 @@ import TextInput
 public struct BatchInput: Sendable {
     public let files: [String]
     private var isUpload = false
+    private var omissions = Omissions()
 
     /// Takes files and directories in any form that a table of JSON may have.
     ///
     /// - Parameter outputs: The batch's own files, which may lie in one of the directories.
     public init(paths: [String], excluding outputs: [String]) throws(TableError) {
         let own = outputs.map(Files.realPath)
-        files = try InputPaths.files(in: paths).filter { !own.contains(Files.realPath($0)) }
+        let found = try InputPaths(paths)
+        files = found.files.filter { !own.contains(Files.realPath($0)) }
+        omissions = found.omissions
         guard !files.isEmpty else { throw TableError("The input has no file but the output.") }
         for path in files
         where path == "-" || Files.permissions(path) != nil && Files.byteCount(path) == nil {
@@ -34,7 +37,9 @@ public struct BatchInput: Sendable {
         var hints = TableReader.Hints(format: .json)
         hints.rowByteLimit = Limits.tableLineByteCount
         hints.parse = { bytes throws(JSONError) in try JSONValue(parsingRequest: bytes) }
-        guard isUpload else { return try JoinedTable(paths: files, hints: hints) }
+        guard isUpload else {
+            return try JoinedTable(files: files, omissions: omissions, hints: hints)
+        }
         return try JoinedTable(files: files) { path throws(TableError) in
             var offset = 0
             return try TableReader("the input file", hints: hints) { () throws(TableError) in

@@ -1,7 +1,7 @@
 import JSON
 public import Platform
 import Primitives
-import Tables
+public import Tables
 import Tasks
 import TextInput
 
@@ -21,6 +21,7 @@ public struct JobParameters: Sendable {
         var repeats: [Int: Int] = [:]
         /// What is odd about each column.
         var findings: [OddCells.Finding?] = [nil]
+        var omissions = Omissions()
     }
 
     /// The words that start a list of values or of files. Those with a plus link it to the last.
@@ -28,6 +29,7 @@ public struct JobParameters: Sendable {
 
     private var sources: [Source] = []
     public private(set) var count = 1
+    public private(set) var omissions = Omissions()
     /// The files and directories with values.
     private(set) var paths: [String] = []
     /// The first row of each CSV or TSV file.
@@ -48,7 +50,10 @@ public struct JobParameters: Sendable {
                 ? try items.map { path throws(DataError) in try Self.read(path, literals: literals)
                 } : [Self.list(items)]
             headers += added.filter(\.hasHeader).map { $0.names.compactMap(\.self) }
-            for source in added { try add(source, isLinked: separator.hasSuffix("+")) }
+            for source in added {
+                omissions.add(source.omissions)
+                try add(source, isLinked: separator.hasSuffix("+"))
+            }
         }
         for source in sources {
             guard source.rows.count <= Limits.jobTaskCount / count else {
@@ -86,8 +91,9 @@ public struct JobParameters: Sendable {
         var (source, byteCount) = (Source(names: [nil], rows: []), 0)
         var oddCells = OddCells(literals: literals)
         do throws(TableError) {
+            let input = try InputPaths([path])
             // A line that looks like JSON may be just a value, so only the name makes a table.
-            var table = try JoinedTable(files: try InputPaths.files(in: [path])) {
+            var table = try JoinedTable(files: input.files, omissions: input.omissions) {
                 file throws(TableError) in
                 try TableReader(
                     path: file, hints: .init(format: TableFormat(fileName: file) ?? .plain))
@@ -117,6 +123,7 @@ public struct JobParameters: Sendable {
                     throw TableError("\(path) has over \(limit) MiB of values. Split it.")
                 }
             }
+            source.omissions = table.omissions
         } catch {
             throw DataError(error.description)
         }
@@ -177,6 +184,14 @@ public struct JobParameters: Sendable {
             throw DataError(mistake.sentence)
         }
         usedColumns = columns
+        let used = Set(columns)
+        for (column, name) in names.enumerated() where !used.contains(column) {
+            guard let name else {
+                omissions.add(.list, "{\(column + 1)}")
+                continue
+            }
+            if !named.contains(name) { omissions.add(.column, quoted(name)) }
+        }
         var start = 0
         for (place, source) in sources.enumerated() {
             let own = columns.map { $0 - start }.filter(source.names.indices.contains)

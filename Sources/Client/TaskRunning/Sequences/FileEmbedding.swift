@@ -49,8 +49,10 @@ public struct FileEmbedding {
     public static func check(_ paths: [String], output: String) throws {
         try EmbeddingFile.check(name: output)
         try InputPaths.check(output: output, isOutside: paths)
-        for path in try InputPaths.files(in: paths)
-        where Files.byteCount(path) == nil && Files.owner(of: path) != nil {
+        for path in paths
+        where Files.byteCount(path) == nil && Files.owner(of: path) != nil
+            && !Files.isDirectory(path)
+        {
             throw DataError(
                 "\(path) is not a regular file. The input is read twice, so save it to a file "
                     + "first."

@@ -65,6 +65,15 @@ public final class TrainingDirectory: TrainingStorage {
             }
             changed = parts.map { $0.name.hasPrefix("-") ? "\($0.name) \($0.value)" : $0.name }
         }
+        let mayBeReadDifferently =
+            changed.contains("examples")
+            && !changed.contains { $0.hasPrefix("--seed") || $0 == "model" }
+        if mayBeReadDifferently, !job.earlierReading.isEmpty {
+            throw OutputError.unusable(
+                "\(path) holds a run with other examples. "
+                    + job.earlierReading.joined(separator: " ")
+                    + " To start again, use a different --output.")
+        }
         // The examples are hashed after tokenizing and splitting, so they differ with those too.
         if changed.contains(where: {
             $0.hasPrefix("--seed") || $0.hasPrefix("--held") || $0 == "model"

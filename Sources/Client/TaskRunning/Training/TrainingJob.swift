@@ -18,6 +18,8 @@ public struct TrainingJob: Sendable {
     public var baseName: String
     /// The `model_type` of the model's Hugging Face files, if it is known.
     public var modelType: String?
+    /// Sentences on how an earlier release read the same files, if it got other examples from them.
+    public var earlierReading: [String] = []
 
     public init(_ manifest: ModelManifest, shape: ModelShape, plan: TrainingPlan) {
         (self.manifest, self.shape, self.plan, baseName) = (manifest, shape, plan, manifest.name)

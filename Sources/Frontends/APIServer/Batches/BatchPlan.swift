@@ -32,6 +32,7 @@ public struct BatchPlan {
     public private(set) var rejected = Problems()
     /// The first few fields that have no effect, each with the first request and the number of all.
     public private(set) var ignored: [(name: String, first: RowLocation, count: Int)] = []
+    public private(set) var omissions = Omissions()
 
     /// Reads the whole input.
     ///
@@ -73,6 +74,7 @@ public struct BatchPlan {
                 items.append((request.digest, request.textDigest, target(of: request, replacement)))
             } catch { invalid.add(error) }
         }
+        omissions = table.omissions
     }
 
     private mutating func note(ignored names: [String], in request: BatchRequest) {

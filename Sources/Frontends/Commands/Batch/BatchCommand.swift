@@ -100,6 +100,7 @@ enum BatchCommand: Command {
 
     /// Shows the first request, or throws if the input has to be fixed before any is sent.
     private static func preview(_ plan: BatchPlan, named name: String) throws {
+        plan.omissions.report()
         for problem in plan.invalid.first { Console.note("\(problem)") }
         guard plan.invalid.count == 0 else {
             throw CommandError(

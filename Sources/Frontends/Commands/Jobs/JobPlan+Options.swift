@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import Tables
 import TaskRunning
 import Tasks
 import TextInput
@@ -42,8 +43,9 @@ extension JobPlan {
         allowsDeniedMemory = settings.flag(.allowDeniedMemory)
     }
 
-    /// Shows the first task as a line of shell, and what may be wrong with the values.
+    /// Shows what is left out, the first task as a line of shell, and what may be wrong.
     func preview(_ settings: Settings) throws {
+        if case .values(let parameters) = mode { parameters.omissions.report() }
         let index = indexes.ranges[0].lowerBound
         let (first, own) = (try task(index, from: base), ownPaths(of: index))
         // A variable from the user's environment may be a secret.

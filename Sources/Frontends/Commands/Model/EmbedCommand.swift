@@ -48,8 +48,7 @@ enum EmbedCommand: Command {
         let (layout, paths) = (try TextRows.Layout(settings), settings.list(.file))
         let isTable = paths.contains { path in
             layout.format != .plain
-                && (TableFormat(fileName: path) != nil || path.hasSuffix(".parquet")
-                    || !layout.textColumns.isEmpty)
+                && (TableFormat.isTable(path) || !layout.textColumns.isEmpty)
         }
         let areMany = paths.count > 1 || paths.contains(where: Files.isDirectory)
         if settings.flag(.dryRun), isTable || areMany {

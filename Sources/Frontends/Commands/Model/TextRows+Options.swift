@@ -30,13 +30,13 @@ extension TextRows.Layout {
 }
 
 extension TextRows {
-    /// Tells the user which columns are read, how many rows are not, and what the first text is.
+    /// Tells the user which columns are read, what is left out, and what the first text is.
     func report(_ noun: String, prefix: String = "") {
-        if skippedCount > 0 { Console.note("(skipping \(counted(skippedCount, "row")))") }
         if !layout.textColumns.isEmpty {
             let id = layout.idColumn.map { ", with the ID in \(quoted($0))" } ?? ""
             Console.note("(reading the column \(quoted(columns: layout.textColumns))\(id))")
         }
+        omissions.report()
         guard let first else { return }
         Console.note(ItemPreview(noun, at: first.location, text: prefix + first.text).description)
     }

@@ -14,6 +14,8 @@ struct ExampleReader {
     private let settings: Settings
     private let model: DatasetModel
     private var options: Dataset.Options
+    /// How releases before 0.3.0 read the same files differently, and how to finish their runs.
+    private(set) var earlierReading: [String] = []
 
     init(_ settings: Settings, for text: TextModel) throws(UsageError) {
         (self.settings, model) = (settings, DatasetModel(text))
@@ -42,8 +44,9 @@ struct ExampleReader {
         }
     }
 
-    func plan(_ wanted: TrainingSettings, examples paths: [String]) throws -> TrainingPlan {
-        for path in paths where Files.isDirectory(path) { try Self.checkSplits(in: path) }
+    mutating func plan(_ wanted: TrainingSettings, examples paths: [String]) throws -> TrainingPlan
+    {
+        for path in paths where Files.isDirectory(path) { try checkSplits(in: path) }
         let (dataset, path) = try read(paths)
         preview(dataset)
         guard !settings.list(.validation).isEmpty else {
@@ -71,8 +74,8 @@ struct ExampleReader {
     }
 
     /// Throws if a directory holds a published data set's test split beside its training split.
-    private static func checkSplits(in directory: String) throws {
-        let files = try InputPaths.files(in: [directory])
+    private func checkSplits(in directory: String) throws {
+        let files = try InputPaths([directory], hints: options.hints).files
         func file(of splits: Substring...) -> String? {
             files.first {
                 $0.dropFirst(directory.count).lowercased().split { !$0.isLetter }
@@ -87,10 +90,12 @@ struct ExampleReader {
             "\(other) would be trained on together with \(training). Name the files to learn.")
     }
 
-    private func read(_ paths: [String]) throws -> (Dataset, name: String) {
+    private mutating func read(_ paths: [String]) throws -> (Dataset, name: String) {
+        let input = try InputPaths(paths, hints: options.hints)
         let (dataset, path): (Dataset, String)
         do {
-            var table = try JoinedTable(paths: paths, hints: options.hints)
+            var table = try JoinedTable(
+                files: input.files, omissions: input.omissions, hints: options.hints)
             path = table.name
             dataset = try Dataset(&table, model: model, options: options)
         } catch {
@@ -102,10 +107,25 @@ struct ExampleReader {
             throw CommandError(
                 "\(bad) of \(path) can't be used. Correct the file, or add --skip-bad-lines.")
         }
-        if dataset.badLineCount > 0 { Console.note("(skipping \(bad))") }
+        dataset.omissions.report()
         for note in dataset.notes { Console.note(TerminalText.shown(note)) }
         Console.note("(read \(counted(dataset.examples.count, "example")): \(dataset.format))")
+        noteEarlierReading(of: path, pages: input.pages, hasMarks: dataset.omissions.hasInnerMarks)
         return (dataset, path)
+    }
+
+    private mutating func noteEarlierReading(of name: String, pages: [String], hasMarks: Bool) {
+        if !pages.isEmpty {
+            let names = Omissions.list(pages.prefix(Limits.namedOmissionCount), of: pages.count)
+            earlierReading.append(
+                "Releases before 0.3.0 left out \(names). To resume a run of theirs, move READMEs "
+                    + "and files that start with _ out of the directory.")
+        }
+        if hasMarks {
+            earlierReading.append(
+                "Releases before 0.3.0 read the byte order marks inside \(name) as text, so only "
+                    + "they can resume a run of theirs.")
+        }
     }
 
     /// Shows the first example. In a dry run it is the output, and is never shortened.

@@ -50,9 +50,10 @@ extension TrainingJob {
         let model = try TextModel(manifest, store: local.store)
         var wanted = wanted
         let start = try Self.start(settings, for: model, adapting: &wanted)
-        let plan = try ExampleReader(settings, for: model).plan(wanted, examples: examples)
+        var reader = try ExampleReader(settings, for: model)
+        let plan = try reader.plan(wanted, examples: examples)
         self.init(manifest, shape: shape, plan: plan)
-        self.start = start
+        (self.start, earlierReading) = (start, reader.earlierReading)
         modelType = local.store.modelType(of: manifest.digest)
         // PEFT loads the base model from a repository or a directory.
         let isDirectory = modelType != nil && Files.isDirectory(word)
