@@ -104,6 +104,7 @@ let package = Package(
         module("Base/Wire", ["Primitives", "Identity", "CLZ4"]),
         module("Base/JSON", ["Primitives"]),
         module("Base/Tables", ["Primitives", "JSON"]),
+        module("Base/PageLayout", ["Primitives"]),
 
         // MARK: Protocols: sans-I/O state machines that import only Base
         module("Protocols/Discovery", ["Primitives", "Identity"]),
@@ -319,7 +320,7 @@ let package = Package(
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
                 "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
                 "Circle", "Networking", "Placement", "Downloads", "Database", "Tables", "Tasks",
-                "ImageDecoding", "Statements", "Trust",
+                "ImageDecoding", "Statements", "Trust", "PageLayout",
             ]),
         module(
             "Frontends/Commands",
@@ -431,6 +432,7 @@ let package = Package(
         tests("JSON", ["Primitives", "JSON"]),
         tests("Primitives", ["Primitives"]),
         tests("Tables", ["Primitives", "JSON", "Tables", "TestVectors"]),
+        tests("PageLayout", ["PageLayout"]),
         tests("Identity", ["Primitives", "Identity", "CSodium", "TestVectors"]),
         tests("Wire", ["Primitives", "Identity", "Wire", "TestVectors"]),
         tests("Sessions", ["Primitives", "Identity", "Wire", "Sessions", "TestNetwork"]),

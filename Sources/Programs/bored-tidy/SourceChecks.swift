@@ -95,7 +95,7 @@ let cores: Set<String> = [
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
     "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images", "Vision", "Adapters",
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway", "Training",
-    "Datasets", "Chats", "Groups", "Tables", "Rendezvous", "Pairing",
+    "Datasets", "Chats", "Groups", "Tables", "Rendezvous", "Pairing", "PageLayout",
 ]
 
 /// The Swift constructs that the sans-I/O cores must not use, such as clocks and tasks, each with
