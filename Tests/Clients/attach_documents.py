@@ -56,7 +56,7 @@ def attaching(tab: Tab, folder: str, paper: bytes, pictures: str | None) -> None
         tab.picture(pictures, f"documents-{look}")
     tab.press("Enter")
     tab.wait("window.sent")
-    for text in [f"{PROSE} Tea 3 Milk 4", "你好世界 [Page 2] こんにちは [Page 3] 안녕하세요",
+    for text in [f"{PROSE} | Tea | 3 | | Milk | 4 |", "你好世界 [Page 2] こんにちは [Page 3] 안녕하세요",
                  "[Page 1] Dear Zoë, [Page 2] Goodbye. [Page 3] [No text]"]:
         expect(text, tab.value("window.sent"))
 

@@ -15,6 +15,8 @@ enum { ring_setup = 425, close_files = 436, create_rules = 444, add_rule = 445, 
 
 int bored_anonymous_file(void) { return memfd_create("bored-document", MFD_CLOEXEC); }
 
+bool bored_private_pipe(int *ends) { return pipe2(ends, O_CLOEXEC) == 0; }
+
 static long landlock_version(void) { return syscall(create_rules, NULL, 0, 1); }
 
 bool bored_can_confine(void) { return landlock_version() >= 1; }
@@ -73,7 +75,7 @@ static void limit(int resource, uint64_t value) {
 
 // Runs in the parent's memory, and so makes nothing but system calls.
 __attribute__((noinline, noreturn)) static void become(
-    const char *program, const int *streams, size_t memory_size, size_t output_size) {
+    const char *program, const int *streams, size_t memory_size, size_t file_size) {
     for (int stream = 0; stream < 3; stream++) dup2(streams[stream], stream);
     syscall(close_files, 3, ~0u, 0);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -81,19 +83,19 @@ __attribute__((noinline, noreturn)) static void become(
     if (bored_can_confine() && !(restrict_files(program) && forbid_sockets())) _exit(127);
     limit(RLIMIT_CORE, 0);
     limit(RLIMIT_NPROC, 0);
-    limit(RLIMIT_FSIZE, output_size);
+    limit(RLIMIT_FSIZE, file_size);
     limit(RLIMIT_AS, memory_size);
-    // The order in which text is drawn keeps columns and table rows together. Poppler's own guess
-    // at the reading order takes both apart.
-    char *arguments[] = {"pdftotext", "-raw", "-enc", "UTF-8", "-", "-", NULL};
+    // Lists the words with their boxes, in the order in which they are drawn. Poppler's own guess
+    // at the reading order takes columns and table rows apart.
+    char *arguments[] = {"pdftotext", "-raw", "-bbox", "-enc", "UTF-8", "-", "-", NULL};
     execve(program, arguments, (char *[]){NULL});
     _exit(127);
 }
 
 int bored_start_pdftotext(
-    const char *program, const int *streams, size_t memory_size, size_t output_size) {
+    const char *program, const int *streams, size_t memory_size, size_t file_size) {
     // posix_spawn can't set limits, and fork would copy the page tables of all loaded models.
     pid_t child = vfork();
-    if (child == 0) become(program, streams, memory_size, output_size);
+    if (child == 0) become(program, streams, memory_size, file_size);
     return child;
 }

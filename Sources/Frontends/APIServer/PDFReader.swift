@@ -4,6 +4,7 @@ import Generating
 import Glibc
 import HTTP
 import JSON
+import PageLayout
 import Platform
 import Primitives
 import Synchronization
@@ -64,15 +65,12 @@ final class PDFReader: Sendable {
 
     private func read(_ file: [UInt8], _ id: ClientRequestID) throws -> GatewayReply {
         let input = try Self.anonymousFile()
-        let output = try Self.anonymousFile()
         let log = try Self.anonymousFile()
         try input.write(file, at: 0)
-        let code = try run(streams: [input.number, output.number, log.number], id)
+        var document = DocumentText()
+        let code = try run(input: input.number, log: log.number, into: &document, id)
         let errors = try log.read(at: 0, count: log.byteCount)
         func reports(_ text: String) -> Bool { errors.firstRange(of: text.utf8) != nil }
-        if try output.byteCount > Limits.pdfTextByteCount {
-            throw Self.excess("has more than \(Limits.pdfTextByteCount >> 20) MB of text")
-        }
         if reports("Out of memory") || reports("bad_alloc") {
             throw Self.excess("needs more than \(Limits.pdfMemoryByteCount >> 30) GB of memory")
         }
@@ -91,34 +89,58 @@ final class PDFReader: Sendable {
                     ? "The file is encrypted. Open it, and save or print a copy without a password."
                     : "The file is damaged. Download or export it again.")
         }
-        let text = try output.read(at: 0, count: output.byteCount)
         var line = JSONLine()
-        line.add("text", String(decoding: text, as: UTF8.self))
+        line.add("text", String(decoding: document.text, as: UTF8.self))
         line.add("hasErrors", reports("Error"))
         return GatewayReply(body: line.text)
     }
 
     /// Returns the exit code of `pdftotext`: 127 if it is missing, and nil if it has crashed.
-    private func run(streams: [CInt], _ id: ClientRequestID) throws -> CInt? {
+    private func run(
+        input: CInt, log: CInt, into document: inout DocumentText, _ id: ClientRequestID
+    ) throws -> CInt? {
         let program = (environmentValue("PATH") ?? "/usr/bin").split(separator: ":")
             .map { "\($0)/pdftotext" }.first { Files.byteCount($0) != nil }
         guard let program else { return 127 }
+        // With their boxes, the words take 15 times the room of the text, so they are not stored.
+        guard let output = PDFProcess.makePipe() else { throw SystemError.last("pipe") }
+        defer { close(output.reading) }
         let child = PDFProcess.start(
-            program, streams: streams, memoryByteCount: Limits.pdfMemoryByteCount,
-            outputByteCount: Limits.pdfTextByteCount + 1)
+            program, streams: [input, output.writing, log],
+            memoryByteCount: Limits.pdfMemoryByteCount, fileByteCount: Limits.pdfTextByteCount)
+        close(output.writing)
         guard child > 0 else { throw SystemError.last("vfork") }
         let end = SystemClock.now() + Limits.pdfTime
-        var (status, isStopped) = (CInt(-1), false)
+        var (status, isOpen, excess) = (CInt(-1), true, String?.none)
+        var buffer = [UInt8](repeating: 0, count: 65_536)
         // `status` is a local variable.
-        while unsafe waitpid(child, &status, WNOHANG) == 0 {
-            isStopped = end <= SystemClock.now() || !wanted.withLock { $0.contains(id) }
-            if isStopped { kill(child, SIGKILL) }
-            usleep(10_000)
+        while unsafe isOpen || waitpid(child, &status, WNOHANG) == 0 {
+            if isOpen, let count = Self.receive(from: output.reading, into: &buffer) {
+                document.append(buffer[..<count])
+            } else {
+                isOpen = false
+                usleep(1_000)
+            }
+            if document.byteCount > Limits.pdfTextByteCount {
+                excess = "has more than \(Limits.pdfTextByteCount >> 20) MB of text"
+            } else if end <= SystemClock.now() || !wanted.withLock({ $0.contains(id) }) {
+                excess = "takes more than \(Int(Limits.pdfTime.seconds)) seconds to read"
+            }
+            guard excess != nil else { continue }
+            kill(child, SIGKILL)
+            isOpen = false
         }
-        if isStopped {
-            throw Self.excess("takes more than \(Int(Limits.pdfTime.seconds)) seconds to read")
-        }
+        if let excess { throw Self.excess(excess) }
         return status & 0x7F == 0 ? status >> 8 : nil
+    }
+
+    /// Returns how many bytes have arrived within a moment, or nil at the end of the pipe.
+    private static func receive(from pipe: CInt, into buffer: inout [UInt8]) -> Int? {
+        var request = pollfd(fd: pipe, events: Int16(POLLIN), revents: 0)
+        // Each call stays within the variable that it is given.
+        guard unsafe poll(&request, 1, 10) > 0 else { return 0 }
+        let count = unsafe Glibc.read(pipe, &buffer, buffer.count)
+        return count == 0 ? nil : max(count, 0)
     }
 
     private static func anonymousFile() throws(SystemError) -> File {

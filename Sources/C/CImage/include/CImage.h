@@ -55,10 +55,13 @@ bool bored_can_allocate(size_t count);
 // bytes. Returns its process ID, or -1. It exits with 127 if it can't run, and ends with the
 // calling thread. If `bored_can_confine`, it can open no socket, and only installed software.
 int bored_start_pdftotext(
-    const char *program, const int *streams, size_t memory_size, size_t output_size);
+    const char *program, const int *streams, size_t memory_size, size_t file_size);
 bool bored_can_confine(void);
 
 // Returns the descriptor of a new file in memory, or -1.
 int bored_anonymous_file(void);
+
+// Like pipe(2), but other child processes inherit neither end.
+bool bored_private_pipe(int *ends);
 
 #endif

@@ -20,8 +20,8 @@ export async function readPDF(file, signal) {
   const { text, hasErrors } = await call("mesh/pdf", { method: "POST", body: file, signal })
     .then(reply => reply.json())
     .catch(error => { throw new Error(`${file.name} can't be read. ${error.message}`); });
-  // Models know the letters of a ligature better than the ligature.
-  const pages = text.replace(/[\uFB00-\uFB06]/g, letters => letters.normalize("NFKC"))
+  // Models know plain letters better than ligatures and the joined forms of Arabic letters.
+  const pages = text.replace(/[\uFB00-\uFDFF\uFE70-\uFEFC]/g, letters => letters.normalize("NFKC"))
     .replace(/\f$/, "").split("\f").map(page => page.trim());
   const unread = pages.flatMap((page, index) => isReadable(page) ? [] : [index + 1]);
   if (unread.length === pages.length) {
