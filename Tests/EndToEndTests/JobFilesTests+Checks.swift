@@ -12,6 +12,12 @@ extension JobFilesTests {
             ("a\tb\n1\t2", "{a} :::: t.txt", "ends in .csv"),
             ("", "--each 1 -- -s{seed}", "--literal '{seed}'"),
             ("", "--steps 2 out{step:03d}", "no value {step:03d}"),
+            ("", "--steps 2 -- --step {}", "--literal '{}'"),
+            ("", "--env 'A=f({})'", "Give values after :::"),
+            ("", "--steps 2 --input {/.}.txt", "no value {/.}"),
+            ("", "--each 1 'f({%})'", "no value {%}"),
+            ("", "--each 1 'a{= if ($_) { skip() } =}'", "no value {= if"),
+            ("", "{%.txt} ::: a.txt", "no value {%.txt}"),
             ("", #"'{"seed": {seed}}' ::: 1"#, "no value {seed}"),
             ("a,b_c\n1,2", "{a} 'f({b-c})' :::: t.csv", "no value {b-c}"),
             ("a,b\n1,2", "{a} :::: t.csv t.csv", "Several tables have the column 'a'"),
@@ -23,6 +29,7 @@ extension JobFilesTests {
             #expect(run.code == 1 && run.output.contains(words), "\(line): \(run.output)")
         }
         #expect(!Files.isDirectory(folder + "/none"))
+        #expect(try shell("run --each 1 --output out/{}").output.contains("one directory for all"))
     }
 
     @Test func `scripts, literals and words among numbers reach the program`() throws {
@@ -41,6 +48,23 @@ extension JobFilesTests {
             try results("--literal NA {a} :::: t.csv ::::+ t.csv", in: "c").suffix(2) == [
                 "[auto]", "[NA]",
             ])
+    }
+
+    @Test func `empty braces stay in JSON or a script if there are no values`() throws {
+        #expect(
+            try results(#"--steps 1 '{"a":{}}' '[{}]' 'BEGIN{} {print $1}' 'x${1}'"#)
+                == [#"[{"a":{}}][[{}]][BEGIN{} {print $1}][x${1}]"#])
+        #expect(try results("--literal {} {}", in: "b") == ["[{}]"])
+    }
+
+    @Test func `a job names the files, columns and rows that it leaves out`() throws {
+        try Files.makeDirectory(folder + "/shards")
+        try write("a,b\n1,x\n,\n2,y", to: "shards/t.csv")
+        try write("Card", to: "shards/README.md")
+        let run = try shell("run --dry-run {a} :::: shards ::: 1 2")
+        for part in ["file: shards/README.md", "column: 'b'", "list: {3}", "row: line 3 of"] {
+            #expect(run.code == 0 && run.output.contains(part), "\(run.output)")
+        }
     }
 
     @Test func `a dry run shows the first task of a directory of shards`() throws {

@@ -81,6 +81,18 @@ public struct JobPlan {
         (arguments, variables) = (words.arguments.map(template), words.variables.map(template))
         ownFiles = words.files.map(template).filter { !$0.isConstant }
         ownInput = words.input.map(template).flatMap { $0.isConstant ? nil : $0 }
+        // A file may have braces in its name.
+        let paths = (words.files + [words.input ?? ""]).filter { Files.owner(of: $0) == nil }
+        try checkNames(
+            in: arguments + variables + ownFiles + (ownInput.map { [$0] } ?? [])
+                + paths.map(template), names)
+        if !Files.isDirectory(output), case let place = template(output),
+            !place.isConstant || !place.unknownNames.isEmpty
+        {
+            throw DataError(
+                "--output is one directory for all tasks, in which each result has its task's "
+                    + "number. Remove the braces from \(output).")
+        }
         try placeValues(names)
         if let path = words.input, ownInput == nil {
             self.base.input = path == "-" ? try pipe() : Blob(try JobFiles.read(path))
@@ -98,22 +110,34 @@ public struct JobPlan {
     var hasLists: Bool { if case .values = mode { true } else { false } }
     private var hasOwnInputs: Bool { ownInput != nil || !ownFiles.isEmpty }
 
+    private static func replacementStrings(for names: [String?]) -> String {
+        names.compactMap { $0.map { "{\($0)}" } }.prefix(12).joined(separator: " ")
+    }
+
+    /// Throws if a word looks like it has a replacement string, which would stay as it is.
+    private func checkNames(in words: [JobTemplate], _ names: [String?]) throws(DataError) {
+        let doubts = hasLists && !names.isEmpty ? words.flatMap(\.doubtfulNames) : []
+        guard let name = (words.flatMap(\.unknownNames) + doubts).first else { return }
+        let columns = Self.replacementStrings(for: names)
+        var available = columns
+        if columns.isEmpty {
+            let number = "only {#}, which is the \(isSequence ? "step" : "task")'s number"
+            available =
+                names.count > 1 ? "{1} to {\(names.count)}" : names.isEmpty ? number : "only {}"
+        }
+        var sentences = ["The tasks have no value {\(name)}. They have \(available)."]
+        if hasLists, names.isEmpty { sentences.append("Give values after ::: or with --each.") }
+        if columns.isEmpty, values(of: 1).contains(where: { $0.contains(name) }) {
+            sentences.append("A table needs a file name that ends in .csv, .tsv or .jsonl.")
+        }
+        sentences.append("To pass the braces as they are, add --literal '{\(name)}'.")
+        throw DataError(sentences.joined(separator: " "))
+    }
+
     private mutating func placeValues(_ names: [String?]) throws(DataError) {
         let users = arguments + variables + (ownInput.map { [$0] } ?? [])
         appendsValues = !users.contains { $0.usesValues }
-        let columns = names.compactMap { $0.map { "{\($0)}" } }.prefix(12).joined(separator: " ")
-        let doubts = hasLists && !names.isEmpty ? (users + ownFiles).flatMap(\.doubtfulNames) : []
-        if let name = ((users + ownFiles).flatMap(\.unknownNames) + doubts).first {
-            let unnamed =
-                names.count > 1 ? "{1} to {\(names.count)}" : names.isEmpty ? "only {#}" : "only {}"
-            let isTable = columns.isEmpty && values(of: 1).contains { $0.contains(name) }
-            throw DataError(
-                "The tasks have no value {\(name)}. They have "
-                    + "\(columns.isEmpty ? unnamed : columns). "
-                    + (isTable
-                        ? "A table needs a file name that ends in .csv, .tsv or .jsonl. " : "")
-                    + "To pass the braces as they are, add --literal '{\(name)}'.")
-        }
+        let columns = Self.replacementStrings(for: names)
         switch mode {
         case .each: appendsValues = users.allSatisfy(\.isConstant)
         case .steps:

@@ -1,3 +1,4 @@
+import JSON
 import Platform
 
 /// A word of a job's command line, with GNU parallel's replacement strings in it: `{}` for a task's
@@ -11,8 +12,6 @@ public struct JobTemplate: Sendable {
     }
 
     private static let modifiers = ["//", "/.", "/", ".", ""]
-    /// GNU parallel's other replacement strings.
-    private static let unsupported = ["%", "##", "..", "...", "/..", "/...", "+/", "+.", "+.."]
     /// The statements of POSIX awk that need no punctuation.
     private static let awkStatements: [Substring] = [
         "print", "printf", "next", "nextfile", "exit", "getline", "delete",
@@ -36,30 +35,49 @@ public struct JobTemplate: Sendable {
             word.contains(where: "$\\|;()@^\n".contains)
             || ["{{", "%{", "#{"].contains { word.contains($0) }
         var rest = word[...]
+        var (hasEmptyBraces, hasOwnBraces) = (false, word.contains("{{"))
         while let names, let close = rest.firstIndex(of: "}") {
             defer { rest = rest[close...].dropFirst() }
             if let open = rest[..<close].lastIndex(of: "{") {
                 let inside = String(rest[open..<close].dropFirst())
+                let previous = rest[..<open].last
                 if literals.contains("{\(inside)}") || literals.contains(word) {
                     isEscaped = isEscaped || !JobTemplate("{\(inside)}", names: names).isConstant
                 } else if let part = part(inside, names) {
                     parts +=
                         (open == rest.startIndex ? [] : [.text(String(rest[..<open]))]) + [part]
                     continue
+                } else if inside.isEmpty {
+                    hasEmptyBraces = true
                 } else if Self.resembles(inside, oneOf: names)
-                    || !isCode && Self.isPlaceholder(inside, after: rest[..<open].last)
+                    || previous != "$" && Self.isParallels(inside)
+                    || !isCode && Self.isPlaceholder(inside, after: previous)
                 {
                     unknownNames.append(inside)
-                } else if Int(Self.split(inside).name) != nil || Self.isParallels(inside)
-                    || names.contains(where: { $0 != nil })
-                        && Self.isPlaceholder(inside, after: nil)
-                {
-                    doubtfulNames.append(inside)
+                } else {
+                    hasOwnBraces = true
+                    if Int(Self.split(inside).name) != nil || Self.isParallels(inside)
+                        || names.contains(where: { $0 != nil })
+                            && Self.isPlaceholder(inside, after: nil)
+                    {
+                        doubtfulNames.append(inside)
+                    }
                 }
+            } else if let inside = Self.expression(in: word[..<close]) {
+                if !literals.contains("{\(inside)}"), !literals.contains(word) {
+                    unknownNames.append(inside)
+                }
+            } else {
+                hasOwnBraces = true
             }
             parts.append(.text(String(rest[...close])))
         }
         if !rest.isEmpty { parts.append(.text(String(rest))) }
+        // Among the other braces of JSON or a script, these are an empty object or block.
+        if hasEmptyBraces, !hasOwnBraces, (try? JSONValue(parsing: Array(word.utf8)))?.array == nil
+        {
+            unknownNames.append("")
+        }
     }
 
     private static func split(_ inside: String) -> (name: String, modifier: String) {
@@ -84,8 +102,25 @@ public struct JobTemplate: Sendable {
         return nil
     }
 
+    /// What follows the position of a value, which may be missing or count from the end.
+    private static func operation(_ inside: String) -> Substring {
+        inside.dropFirst(inside.hasPrefix("-") ? 1 : 0).drop { $0.isASCII && $0.isNumber }
+    }
+
+    /// Whether a text in braces has a form that only GNU parallel gives a meaning: a position with
+    /// punctuation, such as `{%}`, `{2/.}` and `{+..}`, or a Perl expression between equals signs.
     private static func isParallels(_ inside: String) -> Bool {
-        unsupported.contains(inside) || inside.hasPrefix("=")
+        let operation = operation(inside)
+        // No regular expression repeats something once, or a negative number of times.
+        if operation.isEmpty { return inside == "1" || Int(inside) ?? 0 < 0 }
+        return operation.allSatisfy("#%+/.".contains)
+            || operation.count > 1 && operation.first == "=" && operation.last == "="
+    }
+
+    /// The Perl expression that ends a text, if it has braces of its own.
+    private static func expression(in text: Substring) -> String? {
+        guard text.last == "=", let start = text.ranges(of: "{=").last else { return nil }
+        return String(text[start.lowerBound...].dropFirst())
     }
 
     /// Whether a text is a column's name but for case and separators, or with one of Python's
@@ -99,13 +134,17 @@ public struct JobTemplate: Sendable {
     /// Whether a text in braces reads as a value's name or number, and not as JSON, an action of
     /// awk or a repetition in a regular expression.
     private static func isPlaceholder(_ inside: String, after previous: Character?) -> Bool {
-        if isParallels(inside) { return true }
+        // GNU parallel's --plus edits a value as Bash does: `{%.txt}`, `{/a/b}` or `{:-default}`.
+        let operation = operation(inside)
+        if operation.first.map("#%/:".contains) == true, !inside.contains(where: " \"".contains) {
+            return true
+        }
         let whole = split(inside).name
         let (name, format) = (whole.prefix { $0 != ":" }, whole.drop { $0 != ":" }.dropFirst())
         let isFormat = format.first.map("0.".contains) == true && format.last?.isLetter == true
         guard name == whole || isFormat else { return false }
         if Int(name) != nil { return name == "0" || previous.map("=_".contains) ?? true }
-        guard let first = name.first, let last = name.last else { return isFormat }
+        guard let first = name.first, let last = name.last else { return false }
         return (first.isLetter || first == "_") && (last.isLetter || last.isNumber)
             && name.allSatisfy { $0.isLetter || $0.isNumber || "_-. ".contains($0) }
             && !awkStatements.contains(name.prefix { $0 != " " })
