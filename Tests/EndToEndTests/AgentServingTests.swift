@@ -103,7 +103,8 @@ import Testing
         var messages = """
             {"role":"user","content":"Count."},{"role":"assistant","reasoning_content":"Easy.",\
             "tool_calls":[{"id":"a","function":{"name":"count","arguments":"{}"}}]},\
-            {"role":"tool","tool_call_id":"a","content":"\(String(repeating: "A box. ", count: 60))"}
+            {"role":"tool","content":"\(String(repeating: "A box. ", count: 60))",\
+            "tool_call_id":"a"}
             """
         func ask() throws -> JSONValue {
             let tools = #"[{"type":"function","function":{"name":"count"}}]"#

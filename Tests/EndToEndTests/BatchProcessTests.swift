@@ -179,7 +179,8 @@ import Testing
     @Test func `a file that a tool has rewritten keeps its results`() throws {
         func run(_ bodies: [String]) throws -> [String] {
             let lines = bodies.enumerated().map {
-                #"{"custom_id":"r\#($0)","method":"POST","url":"/v1/chat/completions","body":{\#($1)}}"#
+                #"{"custom_id":"r\#($0)","method":"POST","url":"/v1/chat/completions","#
+                    + #""body":{\#($1)}}"#
             }
             let run = try mesh.run(batch(write(lines.joined(separator: "\n"), to: "in"), "out"))
             #expect(run.code == 0, "\(run.output)")

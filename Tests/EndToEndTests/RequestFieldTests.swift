@@ -56,6 +56,8 @@ import Testing
         let plain = try answer("")
         try #require((5..<60).contains(plain.ids.count))
         let penalized = try answer(#""repeat_penalty":9,"#).ids
+        // The quotation mark and the line feed have no escapes, unlike those in a JSON string.
+        let pattern = try Regex(#"^\d{2}\x22\n[a-c]$"#)
         let checks: [(String, ((text: String, ids: [Int])) -> Bool)] = [
             (#""repeat_penalty":9,"repeat_last_n":0"#, { $0 == plain && $0.ids != penalized }),
             (#""repeat_penalty":9,"repeat_last_n":4"#, { $0.ids != penalized }),
@@ -65,10 +67,7 @@ import Testing
             (#""stop_token_ids":[\#(plain.ids[3])]"#, { $0.ids.count <= 3 }),
             (#""dry_multiplier":50,"dry_allowed_length":1"#, { $0 != plain }),
             (#""xtc_probability":0.5,"xtc_threshold":0,"top_k":2,"top_p":1"#, { $0 != plain }),
-            (
-                #""guided_regex":"\\d{2}\"\\n[a-c]""#,
-                { $0.text.wholeMatch(of: /\d{2}"\n[a-c]/) != nil }
-            ),
+            (#""regex":"\\d{2}\"\\n[a-c]""#, { $0.text.contains(pattern) }),
             (#""guided_choice":["Oui","Non"]"#, { ["Oui", "Non"].contains($0.text) }),
         ]
         for (members, holds) in checks {

@@ -80,7 +80,8 @@ struct PublishedTemplateTests {
         let (template, path) = (try ServedTemplate(source), "/v1/chat/completions")
         var messages = [#"{"role":"system","content":"Work."}"#]
         func body(_ more: String = "") -> String {
-            #"{"tools":[{"function":{"name":"find_all"}}],"messages":[\#(messages.joined(separator: ","))]\#(more)}"#
+            #"{"tools":[{"function":{"name":"find_all"}}],"#
+                + #""messages":[\#(messages.joined(separator: ","))]\#(more)}"#
         }
         var (ahead, last) = ("", "")
         for task in 0..<3 {

@@ -14,7 +14,7 @@ enum MissingRoutes {
         (["/uploads"], "Uploads in parts are not supported. Send the whole file to /v1/files."),
         (
             ["/responses", "/conversations", "/chat/completions"],
-            "This server stores no responses. Set 'store' to false, and send the whole conversation."
+            "This server stores no responses. Set 'store' to false, and send the whole chat."
         ),
         (["/score", "/classify", "/pooling"], "Use /v1/rerank or /v1/embeddings."),
         (["/embedding", "/embed", "/v2/embed"], "Embeddings are at /v1/embeddings."),

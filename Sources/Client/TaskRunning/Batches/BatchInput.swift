@@ -64,7 +64,7 @@ public struct BatchRequest: Sendable {
     public let otherNames: [String]
     /// The hash of what the request says, however it is written. Its result carries it.
     public let digest: BatchDigest
-    /// The hash of the line. It yields the default seed, and the results of older releases carry it.
+    /// The hash of the line, which yields the default seed. Results of older releases carry it.
     public let textDigest: BatchDigest
     public let location: RowLocation
 

@@ -42,9 +42,9 @@ public enum FieldReference {
             harmless or refused. Null counts as absent. The fields of single messages and tools are
             described in the [API reference](http-api.md).
 
-            Any other field is accepted and reported: in the response's header `X-Ignored-Fields`, once
-            in the server's log, and by a batch's first pass. So is a field that only another route
-            honors, such as `temperature` outside Ollama's `options`.
+            Any other field is accepted and reported: in the response's header `X-Ignored-Fields`,
+            once in the server's log, and by a batch's first pass. So is a field that only another
+            route honors, such as `temperature` outside Ollama's `options`.
 
             The tables name the requests as follows:
 

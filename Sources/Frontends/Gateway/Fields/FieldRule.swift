@@ -38,7 +38,7 @@ public struct RequestKinds: OptionSet, Hashable, Sendable {
 public struct FieldRule: Sendable {
     public enum Treatment: Hashable, Sendable {
         case honored
-        /// The field has no effect here, and none on the generated text or the embeddings elsewhere.
+        /// The field has no effect here, and changes no text or embedding elsewhere.
         case harmless
         /// The field is rejected, unless its value changes nothing.
         case refused(unless: Neutral)

@@ -2,8 +2,8 @@ import Chats
 import JSON
 import Primitives
 
-/// The routes of llama.cpp's own API that generate text: `/completion`, and `/infill` for its editor
-/// plugins.
+/// The routes of llama.cpp's own API that generate text: `/completion`, and `/infill` for its
+/// editor plugins.
 enum LlamaCpp {
     static func completion(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
         -> GatewayAction

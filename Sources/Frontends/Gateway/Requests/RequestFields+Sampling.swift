@@ -98,8 +98,8 @@ extension RequestFields {
         }
     }
 
-    /// Parses `logit_bias`: an object whose keys are token IDs, or llama.cpp's list of pairs. A bias
-    /// of `false` rules the token out.
+    /// Parses `logit_bias`: an object whose keys are token IDs, or llama.cpp's list of pairs. A
+    /// bias of `false` rules the token out.
     func logitBiases() throws(GatewayError) -> [SamplingSettings.Bias] {
         var pairs: [(token: JSONValue?, bias: JSONValue?)] = []
         if let list = self["logit_bias"]?.array {

@@ -1,8 +1,8 @@
 import JSON
 import Primitives
 
-/// Recognizes a response that is nothing but calls of offered tools as JSON, without the tags of the
-/// model's own format: bare, in a code fence, or between any other tags.
+/// Recognizes a response that is nothing but calls of offered tools as JSON, without the tags of
+/// the model's own format: bare, in a code fence, or between any other tags.
 ///
 /// It holds the start of a response back for as long as that may still be so.
 struct UntaggedCalls: Sendable {
@@ -79,7 +79,7 @@ struct UntaggedCalls: Sendable {
         return true
     }
 
-    /// Whether the start of the current object suits a call. Other JSON should not wait for its end.
+    /// Whether the start of the current object suits a call. Other JSON should not be held back.
     private var mayBeCall: Bool {
         var scanner = ToolScanner(Array(held[start...].prefix(2 * Limits.toolNameByteCount)))
         do throws(ToolScanner.Stop) {

@@ -15,7 +15,7 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
     /// The request continues an assistant message, but a grammar must match from the response's
     /// first character.
     case constrainedContinuation
-    /// The response format's schema or regular expression is invalid, or uses an unsupported feature.
+    /// The response format's schema or regular expression is invalid, or is not supported.
     case invalidSchema(String)
     /// A field of the request has a token ID that the model lacks.
     case unknownToken(Int, field: String, vocabularySize: Int)

@@ -2,8 +2,8 @@ import Primitives
 
 /// The sampling settings as an order carries them. See "Whole requests" in Protocol.md.
 extension SamplingSettings {
-    /// Whether `encoded` has all settings. A DRY penalty needs the text of tokens, so only the entry
-    /// applies it.
+    /// Whether `encoded` has all settings. A DRY penalty needs the text of tokens, so only the
+    /// entry applies it.
     package var fitsOrder: Bool { extras.dry == nil }
 
     package var encoded: [UInt8] {
