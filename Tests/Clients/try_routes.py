@@ -19,7 +19,7 @@ PUBLIC = {"GET /": 200, "GET /page/{id}": 404, "GET /health": 200}
 CLIENTS = {
     "POST /v1/chat/completions": 400, "POST /v1/completions": 400, "POST /infill": 400,
     "POST /completion": 400, "POST /tokenize": 400, "POST /detokenize": 400,
-    "POST /apply-template": 400,
+    "POST /apply-template": 400, "POST /v1/chat/completions/input_tokens": 400,
     "POST /v1/responses": 400, "POST /v1/responses/input_tokens": 400, "POST /v1/embeddings": 400,
     "POST /v1/rerank": 400, "POST /v1/reranking": 400, "POST /v2/rerank": 400,
     "GET /v1/models": 200, "GET /v1/models/{id}": 404,

@@ -51,6 +51,9 @@ import Testing
         #expect(echoed[0]["document"]?["text"]?.string == best)
         let cut = try rank(request(documents, #","max_tokens_per_doc":7"#))
         #expect(Set(cut.map { $0["logit"]?.number }).count == 1)
+        let short = try server.send(
+            "/v1/rerank", nil, request(documents, #","truncate_prompt_tokens":9"#))
+        #expect(try short.json()["usage"]?["prompt_tokens"]?.integer == 9 * documents.count)
 
         let words = ["rerank", "ranker", "--query", "Which?", "--data", mesh.clientData]
         let file = try mesh.clientFile("d.txt", "\u{FEFF}" + documents.joined(separator: "\r\n\n"))

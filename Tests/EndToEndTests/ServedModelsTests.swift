@@ -124,7 +124,7 @@ import Testing
         ]
         for (wish, count) in wishes {
             let openAI = try site.post(
-                "/v1/embeddings", #"{"model":"vectors","input":"\#(long)"\#(wish)}"#)
+                "/v1/embeddings", #"{"input":"\#(long)"\#(wish)}"#)
             #expect(openAI.status == (count == nil ? 400 : 200))
             #expect(try openAI.json()["usage"]?["prompt_tokens"]?.integer == count)
         }

@@ -18,6 +18,7 @@ import Transformers
     /// The least request for each route with a body.
     private static let requests = [
         "/v1/chat/completions": chat, "/apply-template": chat, "/v1/messages": chat,
+        "/v1/chat/completions/input_tokens": chat,
         "/v1/messages/count_tokens": chat, "/v1/completions": #""prompt":"a""#,
         "/completion": #""prompt":"a""#, "/infill": #""input_prefix":"a","input_suffix":"b""#,
         "/v1/responses": #""input":"a""#, "/v1/responses/input_tokens": #""input":"a""#,
@@ -192,6 +193,19 @@ import Transformers
     @Test(arguments: [
         ("/v1/chat/completions", #""max_token":5,"user":"u","nothing":null"#, ["max_token"]),
         ("/v1/chat/completions", #""reasoning":{"efort":"low"}"#, ["reasoning.efort"]),
+        (
+            "/v1/chat/completions",
+            #""response_format":{"type":"json_schema","json_schema":{"name":"n","enum":[1]}}"#,
+            ["response_format.json_schema.enum"]
+        ),
+        (
+            "/v1/responses", #""text":{"format":{"type":"json_object","schema":{"enum":[1]}}}"#,
+            ["text.format.schema"]
+        ),
+        (
+            "/v1/messages", #""output_format":{"type":"json_schema","schema":{"enum":[1]},"a":1}"#,
+            ["output_format.a"]
+        ),
         ("/v1/completions", #""tools":[]"#, ["tools"]),
         ("/v1/messages", #""stop":["a"],"logprobs":true"#, ["stop", "logprobs"]),
         (
@@ -207,6 +221,17 @@ import Transformers
         throws
     {
         #expect(try Gateway.parse(call(route, members).call).ignoredFields == names)
+    }
+
+    @Test(arguments: [("high", true), ("low", true), ("none", false), ("minimal", nil)])
+    func `an effort also sets the switch that some templates have instead`(
+        effort: String, isOn: Bool?
+    ) throws {
+        let sent = try call("/v1/chat/completions", #""reasoning_effort":"\#(effort)""#)
+        guard case .chat(let chat) = try sent.request().prompts[0] else {
+            throw TestFailure(text: "no chat")
+        }
+        #expect(chat.variables["enable_thinking"]?.bool == isOn)
     }
 
     @Test func `a request's report has a limit`() throws {

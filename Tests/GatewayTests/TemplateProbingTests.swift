@@ -84,4 +84,17 @@ import Testing
         let text = try prompt(template, Self.user, fields: #""reasoning_effort":"\#(sent)","#)
         #expect(text == seen + "[user]u")
     }
+
+    @Test(arguments: [
+        (#""enable_thinking":true,"#, "on"), (#""reasoning_effort":"high","#, "on"),
+        (#""reasoning_effort":"none","#, "off"), ("", "usual"),
+        (#""enable_thinking":true,"chat_template_kwargs":{"thinking":false},"#, "off"),
+    ])
+    func `a switch for reasoning with another name is set too`(sent: String, seen: String) throws {
+        let words = "{{ 'usual' if thinking is not defined else 'on' if thinking else 'off' }}"
+        #expect(try prompt(Self.turns + words, Self.user, fields: sent) == "[user]u" + seen)
+        // Granite 3.3's instead rewrites the system message, and asks for tags around the response.
+        let other = try prompt(words + Self.turns, Self.user, fields: sent)
+        #expect(other.hasPrefix(sent.contains("kwargs") ? "off" : "usual"))
+    }
 }

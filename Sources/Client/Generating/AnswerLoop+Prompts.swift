@@ -123,7 +123,7 @@ extension AnswerLoop {
         _ residence: Residence?
     ) {
         guard let request = requests[id], let model = request.model else { return }
-        let prompts: [TokenPrompt]
+        var prompts: [TokenPrompt]
         do throws(InvalidRequest) { prompts = try result.get() } catch {
             return fail(id, .invalid(error))
         }
@@ -136,7 +136,7 @@ extension AnswerLoop {
             completion(.success(result))
             return release(request)
         }
-        guard admit(prompts[0].ids, amongReadsAhead: request, model) else { return }
+        guard admit(&prompts[0].ids, amongReadsAhead: request, model) else { return }
         guard scheduler.hasRoom(for: prompts.count, of: request, among: requests) else {
             return fail(id, .overloaded(.requests))
         }

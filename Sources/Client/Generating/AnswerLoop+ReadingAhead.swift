@@ -6,6 +6,7 @@ import Platform
 import Primitives
 import Runtime
 import TextGeneration
+import Tokenizers
 import Wire
 
 /// A background request that reads an agent's history as its next request will have it.
@@ -49,9 +50,19 @@ extension AnswerLoop {
 
     /// Takes note of a tokenized prompt. An interactive one takes over from the request that reads
     /// its history ahead. Returns false for such a request if it has too little to read.
-    mutating func admit(_ ids: [Int], amongReadsAhead request: RunningRequest, _ model: OpenedModel)
-        -> Bool
-    {
+    mutating func admit(
+        _ prompt: inout [Int], amongReadsAhead request: RunningRequest, _ model: OpenedModel
+    ) -> Bool {
+        // A recurrent state is of use only to a prompt that starts with all that it has read.
+        let mark = Array(AnswerRequest.replyPlaceholder.utf8)
+        if request.readAhead != nil,
+            let end = prompt.lastIndex(where: {
+                model.text.tokenizer.bytes(of: $0, skipSpecial: false).contains(mark)
+            })
+        {
+            prompt.removeSubrange(end...)
+        }
+        let ids = prompt
         func commonCount(_ other: [Int]) -> Int { zip(ids, other).prefix { $0 == $1 }.count }
         guard let own = request.readAhead else {
             for other in request.isBackground ? [] : readsAhead {

@@ -21,6 +21,9 @@ enum Rerank {
         request.instruction = try fields.string("instruction")
         let flags = [try fields.bool("truncate"), try fields.bool("truncation")]
         request.cutsLongTexts = !flags.contains(false)
+        if let count = try fields.integer("truncate_prompt_tokens", in: -1 ... .max) {
+            (request.cutsLongTexts, request.tokenLimit) = (true, count > 0 ? count : nil)
+        }
         request.documentTokenLimit = try fields.integer("max_tokens_per_doc", in: 0 ... .max)
             .flatMap { $0 > 0 ? $0 : nil }
         // Clients without optional integers send 0 for "all".

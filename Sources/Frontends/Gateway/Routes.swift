@@ -4,6 +4,9 @@ public enum Gateway {
     /// its row. A test compares this table with docs/reference/http-api.md.
     public static let routes: [Route] = [
         Route("POST", "/v1/chat/completions", for: .clients, .chat, OpenAI.chat),
+        Route(
+            "POST", "/v1/chat/completions/input_tokens", for: .clients, [.chat, .counting],
+            Tokenizing.countChat),
         Route("POST", "/v1/completions", for: .clients, .completions, OpenAI.completions),
         Route("POST", "/completion", for: .clients, .completion, LlamaCpp.completion),
         Route("POST", "/infill", for: .clients, .infill, LlamaCpp.infill),

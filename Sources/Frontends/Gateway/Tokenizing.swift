@@ -49,6 +49,22 @@ enum Tokenizing {
         text(of: try OpenAI.chatRequest(fields, call).0, as: ["prompt"])
     }
 
+    static func countChat(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
+        -> GatewayAction
+    {
+        count(try OpenAI.chatRequest(fields, call).0)
+    }
+
+    /// Counts a request's prompt, and responds in the format of OpenAI's Responses API.
+    static func count(_ request: AnswerRequest) -> GatewayAction {
+        .tokenize(request) { tokens in
+            var line = JSONLine()
+            line.add("object", "response.input_tokens")
+            line.add("input_tokens", tokens.ids.count)
+            return GatewayReply(body: line.text)
+        }
+    }
+
     private static func text(of request: AnswerRequest, as names: [String]) -> GatewayAction {
         .tokenize(request, wantsText: true) { tokens in
             var line = JSONLine()

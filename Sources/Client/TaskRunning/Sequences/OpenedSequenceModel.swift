@@ -124,7 +124,8 @@ public final class OpenedSequenceModel: Sendable {
             do throws(InputError) {
                 let pair = try pairs.input(
                     query: request.query, document: text ?? document,
-                    instruction: request.instruction, truncates: request.cutsLongTexts)
+                    instruction: request.instruction, truncates: request.cutsLongTexts,
+                    tokenLimit: request.tokenLimit)
                 inputs.append(TokenSequence(ids: pair.ids, documentStart: pair.documentStart))
             } catch .tooLong(let count, let limit) {
                 throw .documentTooLong(index: number, tokenCount: count, model: name, limit: limit)

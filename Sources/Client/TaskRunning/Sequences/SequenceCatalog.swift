@@ -74,9 +74,9 @@ public final class SequenceCatalog: Sendable {
         _ name: String, _ purpose: SequenceModel.Purpose, _ isAllowed: (ModelManifest) -> Bool
     ) throws(SequenceError) -> StoredModel {
         // A llama.cpp server has one model, so its clients need not name it.
-        if name.isEmpty, purpose == .reranking {
-            let rerankers = models(for: purpose).filter { isAllowed($0.manifest) }
-            if rerankers.count == 1 { return rerankers[0] }
+        if name.isEmpty {
+            let allowed = models(for: purpose).filter { isAllowed($0.manifest) }
+            if allowed.count == 1 { return allowed[0] }
         }
         if let stored = store.models(meantBy: name).first, stored.hasAllPieces { return stored }
         // The error lists only models of the right purpose, although there may well be others.

@@ -9,7 +9,8 @@ public enum FieldReference {
         (.sampled, "Generation", "The next six, and Options"),
         (
             .chat, "Chat",
-            "`/v1/chat/completions`, `/apply-template`, and `/tokenize` with `messages`"
+            "`/v1/chat/completions` and its `input_tokens`, `/apply-template`, and `/tokenize` "
+                + "with `messages`"
         ),
         (.completions, "Text", "`/v1/completions`"),
         (.responses, "Responses", "`/v1/responses` and its `input_tokens`"),
@@ -40,7 +41,7 @@ public enum FieldReference {
 
             Every field in the requests of OpenAI, Anthropic, Ollama, vLLM and llama.cpp is honored,
             harmless or refused. Null counts as absent. The fields of single messages and tools are
-            described in the [API reference](http-api.md).
+            described in the [API reference](http-api.md), and unknown ones there are not reported.
 
             Any other field is accepted and reported: in the response's header `X-Ignored-Fields`,
             once in the server's log, and by a batch's first pass. So is a field that only another

@@ -3,7 +3,10 @@ extension FieldRule {
     static let honored: [FieldRule] = [
         FieldRule(
             .honored, "model", .all.subtracting(.options),
-            "A model's name, repository or digest. Only Ollama's routes require one."),
+            """
+            A model's name, repository or digest. Ollama's routes require one, and so do \
+            embeddings and reranking if the server has several such models.
+            """),
         FieldRule(
             .honored, "name", [.ollama, .ollamaEmbeddings, .ollamaModel],
             "The older name of `model`."),
@@ -83,7 +86,7 @@ extension FieldRule {
             .honored, "min_tokens min_new_tokens", .sampled,
             """
             Until the response has so many tokens, stop tokens are ruled out, and stop strings \
-            don't count.
+            don't count. A structured output still ends when it is complete.
             """),
         FieldRule(
             .honored, "ignore_eos", .sampled,
@@ -262,8 +265,8 @@ extension FieldRule {
         FieldRule(
             .honored, "return_tokens response_fields", .llamaCpp,
             """
-            Returns `tokens`; and only the listed fields, such as `content` and \
-            `timings/prompt_n`.
+            Returns `tokens`; and only those of the listed fields that the response has, such as \
+            `content` and `timings/prompt_n`.
             """),
         FieldRule(
             .honored, "skip_special_tokens", .sampled,
@@ -294,8 +297,11 @@ extension FieldRule {
             model's is rejected.
             """),
         FieldRule(
-            .honored, "encoding_format truncate_prompt_tokens", .embeddings,
-            "`float` or `base64`; and the most tokens of each text."),
+            .honored, "encoding_format", .embeddings,
+            "`float` or `base64`."),
+        FieldRule(
+            .honored, "truncate_prompt_tokens", [.embeddings, .rerank],
+            "The most tokens of each text, or of each document together with the query."),
         FieldRule(
             .honored,
             "query documents rank_fields top_n return_documents max_tokens_per_doc instruction",

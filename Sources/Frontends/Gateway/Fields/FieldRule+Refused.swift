@@ -61,7 +61,7 @@ extension FieldRule {
             thinking_budget_tokens thinking_budget reasoning_budget_tokens
             """, [.completions, .llamaCpp], "only a chat has reasoning"),
         FieldRule(
-            .refused(unless: .off), "truncate_prompt_tokens", [.sampled, .rerank],
+            .refused(unless: .off), "truncate_prompt_tokens", .sampled,
             "shorten the prompt"),
         FieldRule(
             .refused(unless: .off), "chat_template", .sampled,

@@ -86,6 +86,9 @@ public struct FieldRule: Sendable {
     /// The first rule that applies counts.
     public static let all = harmless + honored + refused
 
+    /// The members that only label an object such as `response_format`, and so may go unread.
+    static let labels = ["type", "name", "description", "strict"]
+
     public static var honoredNames: [String] { honored.flatMap(\.names) }
 
     private static let byName = Dictionary(

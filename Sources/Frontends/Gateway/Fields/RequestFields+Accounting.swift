@@ -17,10 +17,9 @@ extension RequestFields {
     func ignored(in kinds: RequestKinds) -> [String] {
         var names: [String] = []
         try? forEachField(in: kinds) { fields, name, rule in
-            guard rule?.treatment ?? .honored == .honored, !fields.wasRead(name),
-                names.count < Limits.ignoredFieldCount
-            else { return }
-            names.append(Gateway.printable(field: fields.fullName(name)))
+            guard rule?.treatment ?? .honored == .honored else { return }
+            let unread = fields.unread(name).prefix(Limits.ignoredFieldCount - names.count)
+            names += unread.map(Gateway.printable(field:))
         }
         return names
     }

@@ -106,7 +106,10 @@ extension OpenAI {
         let flat = try fields.string("reasoning_effort")
         if let effort = try fields.object("reasoning")?.string("effort") ?? flat {
             variables.add(.string(effort), for: "reasoning_effort")
-            if effort == "none" { variables.add(.bool(false), for: "enable_thinking") }
+            // Some templates, such as Gemma 4's, have only a switch, which is off by default.
+            if effort != "minimal" {
+                variables.add(.bool(effort != "none"), for: "enable_thinking")
+            }
         }
         if let verbosity = try fields.string("verbosity") {
             variables.add(.string(verbosity), for: "verbosity")

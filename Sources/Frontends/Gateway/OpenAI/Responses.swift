@@ -18,13 +18,7 @@ enum Responses {
     static func countTokens(_ fields: RequestFields, _ call: GatewayCall) throws(GatewayError)
         -> GatewayAction
     {
-        let (request, _) = try request(fields, call)
-        return .tokenize(request) { tokens in
-            var line = JSONLine()
-            line.add("object", "response.input_tokens")
-            line.add("input_tokens", tokens.ids.count)
-            return GatewayReply(body: line.text)
-        }
+        Tokenizing.count(try request(fields, call).0)
     }
 
     private static func request(

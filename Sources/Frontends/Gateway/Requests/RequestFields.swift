@@ -5,8 +5,12 @@ import Primitives
 /// Typed access to the fields of a JSON request. Null counts as absent. A wrong type or an
 /// out-of-range value throws an error that names the field.
 struct RequestFields {
-    /// The paths of the fields that have been read, shared by a request and the objects in it.
-    private final class Log { var paths: Set<String> = [] }
+    /// What has been read, shared by a request and the objects in it.
+    private final class Log {
+        var paths: Set<String> = []
+        /// The prefixes of the objects that have been read by member, and not as a whole.
+        var opened: Set<String> = []
+    }
 
     let object: JSONObject
     /// Nil within lists, such as the messages.
@@ -38,12 +42,22 @@ struct RequestFields {
     }
 
     subscript(_ name: String) -> JSONValue? {
+        log?.opened.insert(prefix)
         guard let value = object[name], value != .null else { return nil }
         log?.paths.insert(prefix + name)
         return value
     }
 
-    func wasRead(_ name: String) -> Bool { log?.paths.contains(prefix + name) == true }
+    private func wasRead(_ name: String) -> Bool { log?.paths.contains(prefix + name) == true }
+
+    /// The paths of a field if it is unread, or else of its unread members.
+    func unread(_ name: String) -> [String] {
+        guard wasRead(name) else { return [fullName(name)] }
+        guard log?.opened.contains(prefix + name + ".") == true, let inner = try? object(name)
+        else { return [] }
+        return zip(inner.object.keys, inner.object.values)
+            .filter { $1 != .null && !FieldRule.labels.contains($0) }.flatMap { inner.unread($0.0) }
+    }
 
     /// Counts a field as unread, so that it is reported as ignored.
     func ignore(_ name: String) { log?.paths.remove(prefix + name) }

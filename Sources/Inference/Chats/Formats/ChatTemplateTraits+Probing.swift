@@ -28,6 +28,8 @@ extension ChatTemplateTraits {
         if !probe.accepts(effort: "unheard-of") {
             efforts = ReasoningEffort.allCases.filter { probe.accepts(effort: $0.rawValue) }
         }
+        callsSwitchThinking =
+            probe.opensResponse(by: "thinking") && !probe.opensResponse(by: "enable_thinking")
         guard toolForm != nil else { return }
         var (call, textCall) = (Probe.call(.members([:])), Probe.call(.string("{}")))
         if wantsThoughtsAlways { (call, textCall) = (call.withThoughts, textCall.withThoughts) }
@@ -73,6 +75,16 @@ private struct Probe {
         variables.add(.bool(true), for: "enable_thinking")
         variables.add(.string(effort), for: "reasoning_effort")
         return render([Self.text("user")], .null, variables) != nil
+    }
+
+    /// Whether a Boolean variable changes how the response begins.
+    func opensResponse(by name: String) -> Bool {
+        let ends = [true, false].map { isOn in
+            var variables = JSONObject()
+            variables.add(.bool(isOn), for: name)
+            return render([Self.text("user")], .null, variables)?.split(separator: "zquser").last
+        }
+        return ends[0] != ends[1]
     }
 
     private func prompt(_ messages: [JSONValue]) -> [UInt8]? {

@@ -52,6 +52,8 @@ struct ChatTemplateTraits: Hashable, Sendable {
     /// The way the model delimits reasoning in its output, or nil if the model does not reason.
     var thoughts: ReasoningFormat?
     var historySwitches: [HistorySwitch] = []
+    /// Whether the switch for reasoning is called `thinking`, as in DeepSeek's and Kimi's own.
+    var callsSwitchThinking = false
 
     /// Detects a chat template's capabilities from its Jinja source. A nil `source` stands for the
     /// model family's default template, which accepts everything except tools.

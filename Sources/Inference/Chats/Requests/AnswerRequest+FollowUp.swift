@@ -1,6 +1,9 @@
 import JSON
 
 extension AnswerRequest {
+    /// What stands for the user's reply in a follow-up.
+    public static let replyPlaceholder = "?"
+
     /// A request that only reads what an agent will send once its user has replied to a response.
     /// Nil if this is no agent's request, or if the response calls a tool, whose result comes next.
     ///
@@ -31,7 +34,7 @@ extension AnswerRequest {
         if isSentBack, !thoughts.isEmpty {
             message = message.with("reasoning_content", .string(thoughts))
         }
-        chat.messages += [message, .message("user", "?")]
+        chat.messages += [message, .message("user", Self.replyPlaceholder)]
         var next = self
         (next.prompts, next.maximumTokenCount, next.isBackground) = ([.chat(chat)], 0, true)
         (next.likelihoodCount, next.wantsPromptLikelihoods, next.wantsRecord) = (nil, false, false)

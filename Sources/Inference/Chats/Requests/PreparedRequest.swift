@@ -88,6 +88,9 @@ extension AnswerRequest {
         if form != .text || chat.mustCall, !chat.asksForThoughts {
             chat.variables.add(.bool(false), for: "enable_thinking")
         }
+        if traits.callsSwitchThinking, let isOn = chat.variables["enable_thinking"] {
+            chat.variables.add(isOn, for: "thinking")
+        }
         chat.variables = traits.withAcceptedEffort(traits.historySwitches.variables(for: chat))
         return chat
     }

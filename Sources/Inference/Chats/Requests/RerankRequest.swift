@@ -13,6 +13,8 @@ public struct RerankRequest: Hashable, Sendable {
     public var cutsLongTexts = true
     /// The number of tokens to which each document is truncated before it is reranked.
     public var documentTokenLimit: Int?
+    /// A limit below the reranker's context on the tokens of the query and a document together.
+    public var tokenLimit: Int?
 
     public init(model: String, query: String, documents: [String]) {
         self.model = model

@@ -66,7 +66,8 @@ public struct RerankTokenizer: Sendable {
     }
 
     /// The number of tokens that the texts of a reranker's input may have together.
-    private var room: Int { tokenCountMaximum - prefix.count - separator.count - suffix.count }
+    private var room: Int { tokenCountMaximum - fixedCount }
+    private var fixedCount: Int { prefix.count + separator.count + suffix.count }
 
     /// Tokenizes a query and a document for a reranker.
     ///
@@ -75,8 +76,10 @@ public struct RerankTokenizer: Sendable {
     ///     ignore it.
     ///   - truncates: whether to shorten texts that are too long instead of throwing. A
     ///     cross-encoder's longer text is cut first, and Qwen3-Reranker's document is cut first.
+    ///   - tokenLimit: a length below the model's to shorten them to. Two tokens of text remain.
     public func input(
-        query: String, document: String, instruction: String? = nil, truncates: Bool
+        query: String, document: String, instruction: String? = nil, truncates: Bool,
+        tokenLimit: Int? = nil
     ) throws(InputError) -> RerankInput {
         let (first, second): ([Int], [Int])
         if isCrossEncoder {
@@ -90,10 +93,11 @@ public struct RerankTokenizer: Sendable {
             first = tokenizer.encode(message, addSpecial: false, parseSpecial: false)
             second = []
         }
-        let excess = first.count + second.count - room
+        let excess = first.count + second.count - self.room
         guard excess <= 0 || truncates else {
             throw .tooLong(tokenCount: tokenCountMaximum + excess, limit: tokenCountMaximum)
         }
+        let room = tokenLimit.map { min(self.room, max(2, $0 - fixedCount)) } ?? self.room
         // As in Hugging Face's `longest_first`, the shorter text keeps up to half of the room.
         let shorterCount = min(first.count, second.count, room / 2)
         let firstCount = first.count > second.count ? room - shorterCount : shorterCount
