@@ -175,6 +175,7 @@ def requests_of_each_api() -> list[tuple[str, JSON]]:
                              "echo": True, "logprobs": 1, "stop": "."}),
         ("/v1/completions", {"prompt": [40, 50, 60], "max_tokens": 5, "echo": True}),
         ("/completion", {"prompt": "A car, a car, a", "n_predict": 30, "dry_multiplier": 2}),
+        ("/completion", {"prompt": "A mesh is", "n_predict": 9, "n_cmpl": 2}),
         ("/v1/responses", {"input": "What is a mesh?", "max_output_tokens": 20}),
         ("/v1/messages", {"messages": CHAT, "max_tokens": 20}),
         ("/api/chat", {"messages": CHAT, **short}),

@@ -37,17 +37,28 @@ public struct RecordSample {
                 try JSONValue(parsing: bytes, refusesRepeatedNames: true)
             }
             var table = try TableReader(path: path, hints: hints)
+            var (choices, line) = ([JSONValue](), 0)
+            func finishResponse() {
+                guard let first = choices.first else { return }
+                add(RecordedResponse(choices), line: line, customID: first["custom_id"])
+                choices = []
+            }
             while let row = try table.next() {
                 let value: JSONValue
                 do { value = try row.value.get() } catch {
                     throw DataError("\(row.place) of \(name): \(error.cause) \(error.remedy)")
                 }
                 if events.isEmpty, !RecordedResponse.isEvent(value) {
-                    add(RecordedResponse([value]), line: row.line, customID: value["custom_id"])
+                    if ShownContent.nativeChoice(of: value) ?? 0 == 0 {
+                        finishResponse()
+                        line = row.line
+                    }
+                    try Self.append(value, to: &choices)
                 } else {
                     try Self.append(value, to: &events)
                 }
             }
+            finishResponse()
         }
         if !events.isEmpty { add(RecordedResponse(events), line: 1, customID: nil) }
         entries.sort { ($0.line, $0.choice) < ($1.line, $1.choice) }
@@ -99,7 +110,7 @@ public struct RecordSample {
     public static func documents(in body: String) -> [JSONValue] {
         body.utf8.split(separator: 0x0A).compactMap {
             try? JSONValue(parsing: event(in: Array($0)) ?? Array($0))
-        }
+        }.flatMap { $0.array ?? [$0] }
     }
 
     private static func append(_ event: JSONValue, to events: inout [JSONValue]) throws {

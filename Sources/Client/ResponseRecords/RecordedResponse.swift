@@ -12,7 +12,7 @@ public struct RecordedResponse: Sendable {
 
     /// Reads a record, a response, a line of a batch's results, or all events of a stream.
     public init(_ documents: [JSONValue]) {
-        isStream = documents.count > 1
+        isStream = documents.count > 1 && documents.contains { $0["stop"]?.bool != true }
         // So that the last event of the Responses API can stand for its stream.
         let bodies = documents.map { document in
             document["response"].flatMap { $0.object == nil ? nil : $0["body"] ?? $0 } ?? document
@@ -22,7 +22,10 @@ public struct RecordedResponse: Sendable {
             (records, shown) = ([head], nil)
             return
         }
-        let placed = bodies.map { ($0["choices"]?.array?.first?["index"]?.integer ?? 0, $0) }
+        let placed = bodies.map { body in
+            let index = body["choices"]?.array?.first?["index"]?.integer
+            return (index ?? ShownContent.nativeChoice(of: body) ?? 0, body)
+        }
         records = placed.sorted { $0.0 < $1.0 }.flatMap { $1["records"]?.array ?? [] }
         shown = ShownContent(isStream ? documents : bodies)
     }
@@ -38,6 +41,7 @@ public struct RecordedResponse: Sendable {
     static func isEvent(_ value: JSONValue) -> Bool {
         let choice = value["choices"]?.array?.first
         return choice?["delta"] != nil || value["done"]?.bool == false
+            || value["stop"]?.bool == false
             || choice?["text"] != nil && choice?["finish_reason"] == .null
             || ["message_start", "response.created"].contains(value["type"]?.string)
     }

@@ -25,6 +25,13 @@ public struct ShownContent: Sendable {
         "thinking": .reasoning, "reasoning": .reasoning, "reasoning_content": .reasoning,
         "name": .call, "arguments": .call, "input": .call, "partial_json": .call,
         "finish_reason": .finish, "stop_reason": .finish, "done_reason": .finish,
+        "stop_type": .finish,
+    ]
+    private static let inputCounts = [
+        "prompt_tokens", "input_tokens", "prompt_eval_count", "tokens_evaluated",
+    ]
+    private static let outputCounts = [
+        "completion_tokens", "output_tokens", "eval_count", "tokens_predicted",
     ]
 
     private(set) var parts: [Place: String] = [:]
@@ -33,7 +40,15 @@ public struct ShownContent: Sendable {
 
     /// - Parameter documents: A response, or the events of a stream.
     public init(_ documents: [JSONValue]) {
-        for document in documents { add(document, at: document["type"]?.string ?? "", choice: 0) }
+        for document in documents {
+            let choice = Self.nativeChoice(of: document) ?? 0
+            add(document, at: document["type"]?.string ?? "", choice: choice)
+        }
+    }
+
+    /// llama.cpp's own routes give each choice a document. Returns its index, or nil for others.
+    static func nativeChoice(of document: JSONValue) -> Int? {
+        document["stop"]?.bool == nil ? nil : document["index"]?.integer
     }
 
     private mutating func add(_ value: JSONValue, at path: String, choice: Int) {
@@ -45,9 +60,9 @@ public struct ShownContent: Sendable {
         let isReasoning = (value["type"]?.string ?? "").contains("reasoning")
         let path = isReasoning ? path + "/reasoning" : path
         for (name, member) in zip(object.keys, object.values) where member != .null {
-            if ["prompt_tokens", "input_tokens", "prompt_eval_count"].contains(name) {
+            if Self.inputCounts.contains(name) {
                 counts.input = max(counts.input, member.integer ?? 0)
-            } else if ["completion_tokens", "output_tokens", "eval_count"].contains(name) {
+            } else if Self.outputCounts.contains(name) {
                 counts.output = max(counts.output, member.integer ?? 0)
             } else if var kind = Self.kinds[name], member.string != nil || kind == .call {
                 // The Responses API tells its kinds of text apart by their types.

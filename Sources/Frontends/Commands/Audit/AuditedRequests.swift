@@ -93,6 +93,8 @@ struct AuditedRequests {
         if response["done"] != nil { return isChat ? "/api/chat" : "/api/generate" }
         if type.hasPrefix("message") { return "/v1/messages" }
         if request["input"] != nil { return "/v1/responses" }
-        return isChat ? "/v1/chat/completions" : "/v1/completions"
+        if isChat { return "/v1/chat/completions" }
+        let isNative = response["choices"] == nil && !ResponseRecord.isRecord(response)
+        return isNative ? "/completion" : "/v1/completions"
     }
 }
