@@ -34,6 +34,7 @@ PARTS = [
     "Pump|Small|300|",
     "Long flexible hose|Connects the pump with the valve, and is replaced every second year||Red",
 ]
+PLANS = ["Feature|Free|Pro|Team", "Export|Yes|Yes|Yes", "SSO|||Yes", "API||Yes|Yes", "Ads|Yes||"]
 RULED = "border=1 cellpadding=4 style='border-collapse: collapse'"
 AMOUNTS = "<style>td:nth-child(n + 3) { text-align: right }</style>"
 CODE = """def total(rows):
@@ -79,6 +80,14 @@ DOCUMENTS = {
         Sales in 2024<tr><td><th>Q1<th>Q2<th>Q1<th>Q2<tr><td>North<td>10<td><td>30<td>40
         <tr><td colspan=5>Figures below are estimates only<tr><td>South<td><td>21<td>31<td>41
         </table>""",
+    **{
+        f"two tables with {between} between them":
+        table(PLANS, RULED[:-1] + "; width: 80%; text-align: center'", "td") + between
+        + table(PARTS, RULED + " width=420", "td")
+        for between in ("<h2>Parts</h2>", "<p>Table 2</p>", "<br>")
+    },
+    "superscripts": "<p>On the 1<sup>st</sup> day, 4 m<sup>2</sup> held 2<sup>n</sup> cells.</p>"
+    + table(["Test|Value", "Platelets|10<sup>9</sup>/L", "Rate|5×10<sup>-3</sup>"]),
     "lists": f"<ul><li>Tea<li>Milk<ul><li>Whole<li>Skimmed</ul><li>{PROSE}</ul>",
     "Hebrew": f"<div dir=rtl>{HEBREW}"
     + table([
@@ -108,8 +117,10 @@ DOCUMENTS = {
 STYLE = """<style>
     * { font-family: 'Liberation Serif', 'DejaVu Sans', 'Lohit Devanagari', 'WenQuanYi Micro Hei' }
     pre { font-family: 'DejaVu Sans Mono' }</style>"""
-# Puts a bar before and after each cell, and returns the text as the browser sees it.
-MARKED_TEXT = """for (const row of document.querySelectorAll('tr')) {
+# Puts bars around cells and carets before exponents, and returns the text as the browser sees it.
+MARKED_TEXT = """for (const raised of document.querySelectorAll('sup')) {
+    if (raised.textContent != 'st') raised.prepend('^');
+} for (const row of document.querySelectorAll('tr')) {
     const cells = [...row.cells].map(cell => cell.textContent + ' | '.repeat(cell.colSpan));
     row.innerHTML = '<td>| ' + cells.join('');
 } document.body.innerText"""

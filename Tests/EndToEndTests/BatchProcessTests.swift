@@ -176,6 +176,25 @@ import Testing
         #expect(try results("out.outdated").map { $0.contains("\"r2\"") } == [true])
     }
 
+    @Test func `a result counts no longer if an older release ignored one of its settings`() throws
+    {
+        let settings = [#""min_tokens":2"#, #""regex":"a+""#, #""stop_token_ids":[9]"#, #""n":1"#]
+        let lines = zip(Self.questions, settings).map {
+            $0.replacing(#""body":{"#, with: #""body":{\#($1),"#)
+        }
+        let plain = Self.questions.dropFirst(lines.count).prefix(4)
+        let words = try batch(write((lines + plain).joined(separator: "\n"), to: "in"), "out")
+        try #require(mesh.run(words).code == 0)
+        // In 0.2.0, all had the fingerprint of a plain request.
+        let edit = #"""
+            f=$(grep '"r4"' "$0" | grep -o '"fingerprint":"[0-9a-f]*"')
+            sed -i "s/\"fingerprint\":\"[0-9a-f]*\"/$f/" "$0"
+            """#
+        try #require(TestProcess.shell(edit, [folder + "/out"]).code == 0)
+        #expect(try mesh.run(words).code == 0)
+        #expect(try results("out").count == 8 && results("out.outdated").count == 3)
+    }
+
     @Test func `a file that a tool has rewritten keeps its results`() throws {
         func run(_ bodies: [String]) throws -> [String] {
             let lines = bodies.enumerated().map {

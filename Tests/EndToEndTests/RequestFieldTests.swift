@@ -105,7 +105,10 @@ import Testing
         ] {
             #expect(try send(path, members).json()["error"]?["param"]?.string == name)
         }
-        #expect(try send("/completion", #""prompt":"a","regex":"(a""#).status == 400)
+        // The last two mean different things in different dialects.
+        for pattern in ["(a", "[[:digit:]]+", "a{,3}"] {
+            #expect(try send("/completion", #""prompt":"a","regex":"\#(pattern)""#).status == 400)
+        }
     }
 
     @Test func `an unknown field is named in each response, and once in the log`() throws {

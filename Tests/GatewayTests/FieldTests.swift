@@ -214,6 +214,11 @@ import Transformers
         ),
         ("/api/generate", #""raw":true,"system":"s""#, ["system"]),
         ("/infill", #""samplers":["top_k","top_p","infill"]"#, ["samplers"]),
+        ("/completion", #""samplers":["top_k","temprature"]"#, ["samplers"]),
+        ("/completion", #""max_tokens":3,"n_predict":9"#, ["max_tokens"]),
+        ("/completion", #""repeat_penalty":2,"repetition_penalty":1"#, ["repeat_penalty"]),
+        ("/v1/completions", #""min_new_tokens":2,"min_tokens":3"#, ["min_new_tokens"]),
+        ("/v1/completions", #""max_tokens":3,"n_predict":3"#, []),
         ("/v1/embeddings", #""input_type":"query""#, ["input_type"]),
         ("/v1/rerank", #""a\r\nb: é":1"#, ["a%0D%0Ab%3A%20%C3%A9"]),
     ])

@@ -53,6 +53,15 @@ struct PageLayoutTests {
         #expect(text(page(statement)) == statementText + "\u{C}")
     }
 
+    @Test func `a lowered digit does not join the number before it`() {
+        let words = [word("101", [0, 0, 18, 12]), word("2", [18, 5, 22, 14])]
+        #expect(text("<page>\(words.joined())</page>") == "101_2\n\u{C}")
+    }
+
+    @Test func `the ligatures of TeX's bitmap fonts become letters`() {
+        #expect(text(page([(0, 0, "In\u{1D}uence o\u{1E}ce")])) == "Influence office\n\u{C}")
+    }
+
     @Test func `an amount in the first row is not taken for the header of the next column`() {
         let rows = grid(["Wages|900.00|", "Rent||500.00", "Water||20.00"])
         #expect(text(page(rows)).hasPrefix("| Wages | 900.00 | |\n| Rent | | 500.00 |\n"))

@@ -77,6 +77,10 @@ public struct DocumentText {
             {
                 bytes.append(UInt8(ascii: entity.value))
                 rest.removeFirst(entity.name.count)
+            } else if (0x1B...0x1F).contains(byte), content.count > 1 {
+                // TeX's bitmap fonts have no map to Unicode, and these codes for their ligatures.
+                bytes += ["ff", "fi", "fl", "ffi", "ffl"][Int(byte) - 0x1B].utf8
+                rest.removeFirst()
             } else {
                 // A word must not end its line or its page.
                 bytes.append((0x09...0x0D).contains(byte) ? UInt8(ascii: " ") : byte)

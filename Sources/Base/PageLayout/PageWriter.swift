@@ -23,6 +23,7 @@ struct PageWriter {
     static func text(of words: consuming [Word], gutters: inout [Gutter]) -> String {
         words.turnUpright()
         words.removeInvisibleHyphens()
+        words.markScripts()
         let lines = Line.lines(of: words)
         var writer = PageWriter(lines, letters: words.letters)
         writer.earlier = gutters

@@ -48,11 +48,15 @@ struct TableFinder {
     private mutating func grow(through bands: [Band]) {
         // Bands with one cell, which belong to the table if another row follows.
         var (pending, spanningCount) = ([Band](), 0)
+        // After a heading or an unusual gap, another table may begin.
+        var (widestGap, isInterrupted) = (-Double.infinity, false)
         for index in end..<bands.count {
             let gap = bands[index].top - bands[index - 1].bottom
             let distance = gap / last.lineHeight
             guard bands[index].canBeRow, distance < 4, pending.count < 12 else { break }
             var band = bands[index]
+            if fullRowCount > 1, gap > widestGap + 0.35 * last.lineHeight { isInterrupted = true }
+            widestGap = max(widestGap, gap)
             // After one line of prose, a second is likelier than a row without gaps.
             if spanningCount == 0 || band.spans.count > 1 {
                 for row in [fullest, last] { band = band.asRow(at: row.gutters, distance: gap) }
@@ -71,13 +75,21 @@ struct TableFinder {
                 }
                 continue
             }
-            guard continues(with: band, isNear: distance < 1.5 && spanningCount == 0) else { break }
+            guard !isInterrupted || hasSameColumns(band),
+                continues(with: band, isNear: distance < 1.5 && spanningCount == 0)
+            else { break }
             rows += pending + [band]
             spanningRowCount += spanningCount
             (pending, spanningCount, end, last) = ([], 0, index + 1, band)
-            fullRowCount += 1
+            (fullRowCount, isInterrupted) = (fullRowCount + 1, false)
             if band.spans.count >= fullest.spans.count { fullest = band }
         }
+    }
+
+    /// Whether each of a band's cells is aligned with one of an earlier row.
+    private func hasSameColumns(_ band: Band) -> Bool {
+        let known = (rows.prefix(2) + rows.suffix(8) + [fullest]).flatMap(\.spans)
+        return band.spans.dropFirst().allSatisfy { span in known.contains(where: span.isAligned) }
     }
 
     /// Whether a band with several cells is a row of this table.

@@ -66,6 +66,27 @@ extension [Word] {
         }
     }
 
+    /// Marks raised text with a caret, and a lowered digit after a digit with an underscore. They
+    /// would otherwise merge into other numbers. Suffixes, as in `1st`, stay as they are.
+    mutating func markScripts() {
+        for index in indices.dropFirst() {
+            let (base, word) = (self[index - 1], self[index])
+            let rise = (base.box.middle - word.box.middle) / base.box.height
+            guard word.box.height < 0.9 * base.box.height, (0.08..<0.6).contains(abs(rise)),
+                abs(word.box.left - base.box.right) < Gap.space * base.characterWidth,
+                base.letters.rightToLeft + word.letters.rightToLeft == 0,
+                let first = word.text.first, let last = base.text.last
+            else { continue }
+            let isSuffix = word.text.count > 1 && word.text.allSatisfy(\.isLowercase)
+            let isValue = first.isLetter || first.isNumber || "+-−(".contains(first)
+            if rise > 0.18, isValue, !isSuffix {
+                self[index].text = "^" + word.text
+            } else if rise < 0, first.isNumber, last.isNumber {
+                self[index].text = "_" + word.text
+            }
+        }
+    }
+
     /// Turns the page so that most of its text runs from left to right. Poppler doesn't report
     /// a word's rotation, so the steps from each word to the next one vote.
     mutating func turnUpright() {

@@ -776,6 +776,9 @@ extension NodeLoop {
     /// Counts a download from a hub toward the daily traffic limit.
     public mutating func charge(trafficByteCount: Int) {
         socket.outsideByteCount += UInt64(trafficByteCount)
+        // A fast hub delivers several pieces before the limit is set anew.
+        guard downloadLimit != .max else { return }
+        limitDownloads(to: downloadLimit - min(downloadLimit, UInt64(trafficByteCount)))
     }
 }
 

@@ -151,7 +151,11 @@ private struct PatternParser {
     /// brace is a literal.
     private mutating func counts() throws(PatternError) -> (Int, Int?)? {
         index += 1
-        guard let minimum = number() else { return nil }
+        guard let minimum = number() else {
+            // Python reads a quantifier here, and ECMAScript plain text.
+            guard skip(","), let most = number(), skip("}") else { return nil }
+            throw PatternError(reason: "has '{,\(most)}' instead of '{0,\(most)}'")
+        }
         var maximum: Int? = minimum
         if skip(",") { maximum = number() }
         guard skip("}") else { return nil }
@@ -283,6 +287,13 @@ private struct PatternParser {
 
     private mutating func bracketedItem() throws(PatternError) -> CharacterSet {
         let scalar = try next()
+        if scalar == "[", scalars[index...].first == ":" {
+            let name = scalars[(index + 1)...].prefix { ("a"..."z").contains($0) }
+            if !name.isEmpty, scalars[name.endIndex...].starts(with: ":]".unicodeScalars) {
+                let text = String(String.UnicodeScalarView(name))
+                throw PatternError(reason: "has the POSIX class '[:\(text):]'")
+            }
+        }
         guard scalar == "\\" else { return CharacterSet([scalar.value...scalar.value]) }
         let escaped = try next()
         return escaped == "b" ? CharacterSet([8...8]) : try escapedSet(escaped)

@@ -15,7 +15,9 @@ struct PatternGrammar: Hashable, Sendable {
             start = try program.text(
                 automaton, TextForm(), hasEscapes: false, next: GrammarProgram.end)
         } catch {
-            throw GrammarError("The regular expression \(error.reason).")
+            throw GrammarError(
+                "The regular expression \(error.reason). Write it with only characters, ranges "
+                    + "such as [a-zA-Z], \\d, \\w, \\s, groups, | and quantifiers.")
         }
     }
 

@@ -41,6 +41,8 @@ public struct BatchModel: Sendable {
 public struct BatchTarget: Hashable {
     public internal(set) var model: BatchModelName
     private var (takesActivations, takesKVCache, hasImages) = (false, false, false)
+    /// Whether the request has settings that 0.2.0 ignored, so that its results don't count.
+    private var hasLaterSettings = false
 
     init?(_ work: BatchWork) {
         switch work {
@@ -48,6 +50,10 @@ public struct BatchTarget: Hashable {
             model = BatchModelName(asked.model, nil)
             (takesActivations, takesKVCache) = (asked.activations == nil, asked.kvCache == nil)
             hasImages = !asked.images.isEmpty
+            hasLaterSettings =
+                asked.overrides.extras != SamplingExtras() || asked.ignoresEnd
+                || !asked.stopIDs.isEmpty || asked.showsSpecialTokens
+                || asked.addsSpecialTokens != nil || !asked.form.isTextOrJSON
         case .sequence(let call): model = BatchModelName(call.modelName, call.purpose)
         case .reply: return nil
         }
@@ -62,8 +68,18 @@ public struct BatchTarget: Hashable {
         numbers.append(takesKVCache ? Int(precision.cache.rawValue) : nil)
         numbers.append(hasImages ? settings.imageTokenLimit : nil)
         numbers += advice.suppressedIDs
-        let words = [model.digest] + numbers.map { $0?.description ?? "-" }
+        var words = [model.digest] + numbers.map { $0?.description ?? "-" }
+        if hasLaterSettings { words.append("2") }
         return BatchDigest(of: Array(words.joined(separator: " ").utf8)).text
+    }
+}
+
+extension ResponseFormat {
+    fileprivate var isTextOrJSON: Bool {
+        switch self {
+        case .text, .json, .schema: true
+        case .pattern, .choice: false
+        }
     }
 }
 

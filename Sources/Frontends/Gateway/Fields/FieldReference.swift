@@ -1,5 +1,6 @@
 import Chats
 import JSON
+import Primitives
 
 /// The manual's page on request fields.
 public enum FieldReference {
@@ -45,7 +46,9 @@ public enum FieldReference {
 
             Any other field is accepted and reported: in the response's header `X-Ignored-Fields`,
             once in the server's log, and by a batch's first pass. So is a field that only another
-            route honors, such as `temperature` outside Ollama's `options`.
+            route honors, such as `temperature` outside Ollama's `options`, and one that disagrees
+            with another name for the same setting. A report lists at most
+            \(Limits.ignoredFieldCount) fields.
 
             The tables name the requests as follows:
 

@@ -151,7 +151,8 @@ extension FieldRule {
             .honored, "samplers", .sampled,
             """
             Switches off the samplers that it does not list. Those in use must be in llama.cpp's \
-            default order. A list with `infill`, as llama.vim sends, is reported as ignored.
+            default order, and the temperature applies first wherever it is listed. A list with \
+            another name, such as llama.vim's `infill`, is reported as ignored.
             """),
         FieldRule(
             .honored, "logit_bias", .sampled,

@@ -38,12 +38,9 @@ extension RequestFields {
 
     /// Parses the limit on generated tokens. Of several fields, the API's own counts.
     func tokenLimit(_ own: String, least: Int) throws(GatewayError) -> Int? {
-        var limit: Int?
-        for name in [own, "max_completion_tokens", "max_tokens", "n_predict"] {
-            let count = try ceiling(name, least: least)
-            limit = limit ?? count
+        try first(of: [own, "max_completion_tokens", "max_tokens", "n_predict"]) {
+            name throws(GatewayError) in try ceiling(name, least: least)
         }
-        return limit
     }
 
     private func readEnding(into request: inout AnswerRequest) throws(GatewayError) {

@@ -15,18 +15,18 @@ extension RequestFields {
         // Some servers take -1 for "all".
         overrides.topK = try integer("top_k", in: -1 ... .max).map { max(0, $0) }
         overrides.minP = try number("min_p", in: 0...1)
-        let repeatPenalty = try number("repeat_penalty", in: 0.01...limit)
-        overrides.repetitionPenalty =
-            try number("repetition_penalty", in: 0.01...limit) ?? repeatPenalty
+        overrides.repetitionPenalty = try first(of: ["repetition_penalty", "repeat_penalty"]) {
+            name throws(GatewayError) in try number(name, in: 0.01...limit)
+        }
         overrides.frequencyPenalty = try number("frequency_penalty", in: -limit...limit)
         overrides.presencePenalty = try number("presence_penalty", in: -limit...limit)
         let window = try window("repeat_last_n") ?? Limits.positionCount
         if window == 0 { overrides.switchOff(.penalties) }
         if (1..<Limits.positionCount).contains(window) { overrides.extras.penaltyWindow = window }
-        for name in ["min_new_tokens", "min_tokens"] where isOn(name) {
-            overrides.extras.minimumTokenCount =
-                try integer(name, in: 0...Limits.positionCount) ?? 0
+        let least = try first(of: ["min_tokens", "min_new_tokens"]) { name throws(GatewayError) in
+            isOn(name) ? try integer(name, in: 0...Limits.positionCount) : nil
         }
+        overrides.extras.minimumTokenCount = least ?? 0
         (overrides.extras.dry, overrides.extras.xtc) = (try dry(), try xtc())
         try selectSamplers(in: &overrides)
         return overrides
@@ -81,12 +81,10 @@ extension RequestFields {
     /// Applies llama.cpp's `samplers`, which switches off those that it does not list.
     private func selectSamplers(in overrides: inout SamplingOverrides) throws(GatewayError) {
         guard isOn("samplers"), let value = self["samplers"] else { return }
-        let names = value.string?.map(String.init) ?? value.array?.compactMap(\.string) ?? []
-        // llama.vim lists this sampler with every request, and the others make no sense without it.
-        guard !names.isEmpty, !names.contains("infill"), !names.contains("i") else {
-            return ignore("samplers")
-        }
+        let names = value.string?.map(String.init) ?? value.array?.map { $0.string ?? "" } ?? []
         let listed = names.compactMap(NamedSampler.init)
+        // The others may make no sense without an unknown one, such as llama.vim's `infill`.
+        guard !names.isEmpty, listed.count == names.count else { return ignore("samplers") }
         for sampler in NamedSampler.allCases where !listed.contains(sampler) {
             overrides.switchOff(sampler)
         }
@@ -132,6 +130,8 @@ extension RequestFields {
 /// The samplers that llama.cpp's `samplers` can list, in the order in which it applies them.
 private enum NamedSampler: CaseIterable {
     case penalties, dry, topK, topP, minP, xtc, temperature
+    /// One whose own fields are refused unless they switch it off.
+    case unsupported
 
     /// Takes a name in any of its spellings, or its letter.
     init?(_ name: String) {
@@ -143,6 +143,9 @@ private enum NamedSampler: CaseIterable {
         case "minp", "m": self = .minP
         case "xtc", "x": self = .xtc
         case "temperature", "temp", "t": self = .temperature
+        case "typp", "typicalp", "typical", "typ", "y", "topnsigma", "s", "adaptivep", "a", "tfsz",
+            "tfs", "f":
+            self = .unsupported
         default: return nil
         }
     }
@@ -158,6 +161,7 @@ extension SamplingOverrides {
         case .minP: minP = 0
         case .xtc: extras.xtc = nil
         case .temperature: temperature = 1
+        case .unsupported: break
         }
     }
 

@@ -62,6 +62,18 @@ struct RequestFields {
     /// Counts a field as unread, so that it is reported as ignored.
     func ignore(_ name: String) { log?.paths.remove(prefix + name) }
 
+    /// Reads a setting that has several names. The first counts, and any that disagrees is ignored.
+    func first<Value: Equatable>(
+        of names: [String], _ read: (String) throws(GatewayError) -> Value?
+    ) throws(GatewayError) -> Value? {
+        var first: Value?
+        for name in names {
+            guard let value = try read(name) else { continue }
+            if first == nil { first = value } else if value != first { ignore(name) }
+        }
+        return first
+    }
+
     /// Whether a field has a value other than those with which clients switch a feature off.
     func isOn(_ name: String) -> Bool { self[name].map { !FieldRule.Neutral.off.has($0) } ?? false }
 
