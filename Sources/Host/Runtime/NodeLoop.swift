@@ -762,7 +762,12 @@ extension NodeLoop {
     public var todayByteCount: UInt64 { watch?.todayByteCount ?? 0 }
 
     /// How many more bytes of pieces the traffic limits let the node download.
-    public var pieceBudget: Int { min(toldPieceBudget, Int(clamping: downloadLimit)) }
+    public var pieceBudget: Int {
+        // A fast hub delivers several pieces before the day's count is read again.
+        let latest = watch.map { $0.trafficOffset + Int(clamping: socket.trafficByteCount) } ?? 0
+        let uncounted = max(0, latest - Int(clamping: todayByteCount))
+        return max(0, min(toldPieceBudget - uncounted, Int(clamping: downloadLimit)))
+    }
 
     /// The bytes of models that have come from hubs and peers since the node started.
     public var downloadedByteCount: UInt64 { socket.outsideByteCount + node.fetchedByteCount }
@@ -776,9 +781,6 @@ extension NodeLoop {
     /// Counts a download from a hub toward the daily traffic limit.
     public mutating func charge(trafficByteCount: Int) {
         socket.outsideByteCount += UInt64(trafficByteCount)
-        // A fast hub delivers several pieces before the limit is set anew.
-        guard downloadLimit != .max else { return }
-        limitDownloads(to: downloadLimit - min(downloadLimit, UInt64(trafficByteCount)))
     }
 }
 
