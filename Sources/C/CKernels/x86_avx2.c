@@ -29,7 +29,7 @@
 #define KEEP(sum) __asm__ volatile("" : "+x"(sum))
 #define ROW_STREAMS 3
 #define PASS_STREAMS 2
-#define DOT_PREFETCH 0
+#define DOT_PREFETCH 1
 #define BYTES_AHEAD 1024
 #define IN_PHASES 1
 #define SHARES_FACTORS 1

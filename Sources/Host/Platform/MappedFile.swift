@@ -66,6 +66,9 @@ public final class MappedFile: Sendable {
 
     /// Reads the whole file into memory now. Before Linux 5.14, its first use does that instead.
     package func populate() {
+        // Where the file system allows, the kernel then reads it into huge pages, or moves it there
+        // later. Generating is a few percent faster with those.
+        _ = unsafe madvise(UnsafeMutableRawPointer(bitPattern: address), byteCount, MADV_HUGEPAGE)
         let populateRead: CInt = 22
         let slice = 16 << 20
         // In slices, because the process can't map memory meanwhile. They are inside the mapping.

@@ -120,7 +120,7 @@ public struct Kernels: Sendable {
             switch level {
             case .scalar, .neon, .dotprod, .i8mm: isHalf ? 1 : 0
             case .sse4: 0
-            case .avx2: isHalf ? 4 : 6
+            case .avx2: isHalf ? 4 : 5
             case .avx512, .avx512bw: isHalf ? 7 : 0
             }
         return unsafe rowCount <= mostRows ? panelsTogether(in: product) : 1
