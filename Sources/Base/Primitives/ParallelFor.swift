@@ -18,10 +18,24 @@ public protocol ParallelFor: Sendable {
     ///     same share of the parts in every loop and finds its earlier output in its own core's
     ///     cache. Reading from another core's cache is slower than reading from memory.
     func run(partCount: Int, work: Int, isLocal: Bool, _ part: @Sendable (Int) -> Void)
+
+    /// The same for parts of different sizes, each with the given share of the work. Threads don't
+    /// need to know, since they steal parts, but an executor that counts their work does.
+    func run(
+        partCount: Int, work: Int, isLocal: Bool, workOfPart: (Int) -> Int,
+        _ part: @Sendable (Int) -> Void)
 }
 
 extension ParallelFor {
     @inlinable public var isAbandoned: Bool { false }
+
+    @inlinable
+    public func run(
+        partCount: Int, work: Int, isLocal: Bool, workOfPart: (Int) -> Int,
+        _ part: @Sendable (Int) -> Void
+    ) {
+        run(partCount: partCount, work: work, isLocal: isLocal, part)
+    }
 
     @inlinable
     public func run(partCount: Int, isLocal: Bool = false, _ part: @Sendable (Int) -> Void) {

@@ -117,18 +117,6 @@ void bored_quantize(
     bored_kernels(level)->quantize(x, count, groups);
 }
 
-void bored_attend(int level, const struct bored_attention *attention) {
-    bored_kernels(level)->attend(attention);
-}
-
-size_t bored_attention_scratch(
-    size_t row_count, size_t group_count, size_t key_size, size_t value_size, size_t capacity) {
-    // Padded rows of scores, queries and outputs, followed by the softmax denominators.
-    return row_count * group_count
-        * (bored_round_up(capacity, BORED_WIDTH) + bored_round_up(key_size, BORED_WIDTH)
-           + bored_round_up(value_size, BORED_WIDTH) + 1);
-}
-
 void bored_rms_norm(
     int level, const float *x, const float *weight, float epsilon, size_t width, float *y) {
     bored_kernels(level)->rms_norm(x, weight, epsilon, width, y);

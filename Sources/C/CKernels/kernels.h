@@ -27,7 +27,10 @@ struct bored_kernels {
     void (*multiply)(const struct bored_product *product);
     void (*multiply_quantized)(const struct bored_product *product);
     void (*quantize)(const float *x, size_t count, struct bored_input_group *groups);
-    void (*attend)(const struct bored_attention *attention);
+    /// Multiplies rows by `count` inputs of one Float16 panel, and adds to `y` if `resume` is set.
+    void (*rows_by_panel)(
+        size_t rows, const uint16_t *weights, size_t count, const float *x, size_t x_stride,
+        float *y, size_t y_stride, int resume);
     void (*rms_norm)(
         const float *x, const float *weight, float epsilon, size_t width, float *y);
     void (*layer_norm)(
@@ -48,7 +51,8 @@ struct bored_kernels {
     void (*multiply_floats)(const struct bored_float_product *product);
     void (*unpack_panel)(
         int format, const uint8_t *panel, size_t first, size_t count, float *y, size_t stride);
-    /// The unnormalized softmax of one row's scores `visible ..< end`. Returns its denominator.
+    /// The unnormalized softmax of one row's scores `visible ..< end`. Returns its denominator, and
+    /// zeros the scores `begin ..< visible`.
     float (*soften)(
         const struct bored_attention *a, size_t index, float *scores, size_t begin, size_t visible,
         size_t end);
@@ -140,28 +144,6 @@ static inline float bored_sum_lanes(const float *lanes) {
     return sums[0];
 }
 
-/// Returns the key panel for the 32 positions starting at `position`.
-static inline const uint16_t *bored_keys(const struct bored_attention *a, size_t position) {
-    const struct bored_page *page = a->pages + position / a->page_size;
-    return page->run + a->head + (page->position + position % a->page_size) * a->key_size;
-}
-
-/// Returns the value panel for the 32 dimensions starting at `first`. It is valid from `position`
-/// to the end of that page.
-static inline const uint16_t *bored_values(
-    const struct bored_attention *a, size_t first, size_t position) {
-    const struct bored_page *page = a->pages + position / a->page_size;
-    return page->run + a->head + (a->key_size + first) * a->run_size
-        + (page->position + position % a->page_size) * BORED_WIDTH;
-}
-
-/// Computes the positions that `row` attends to. Returns the first and stores the exclusive end in
-/// `*end`.
-static inline size_t bored_visible(const struct bored_attention *a, size_t row, size_t *end) {
-    *end = a->length + (a->sees_all ? 0 : row);
-    return a->window && *end > a->window ? *end - a->window : 0;
-}
-
 /// Adds the relative position biases to the attention scores `begin ..< end` of one query head and
 /// row. `index` is row * group_count + head.
 static inline void bored_add_biases(
@@ -172,28 +154,6 @@ static inline void bored_add_biases(
     for (; i < end && i + reach < own; i++) scores[i] = scores[i] + biases[0];
     for (; i < near_end; i++) scores[i] = scores[i] + biases[i + reach - own];
     for (; i < end; i++) scores[i] = scores[i] + biases[2 * reach];
-}
-
-/// Returns how many leading positions of `from ..< to` have contiguous values: the rest of the
-/// first page, plus any pages that directly follow it in the same run.
-static inline size_t bored_count_together(
-    const struct bored_attention *a, size_t from, size_t to) {
-    const struct bored_page *page = a->pages + from / a->page_size;
-    size_t count = a->page_size - from % a->page_size;
-    for (; count < to - from; count += a->page_size, page++)
-        if (page[1].run != page[0].run || page[1].position != page[0].position + a->page_size)
-            return count;
-    return to - from;
-}
-
-/// Divides each row of `sums` by its softmax denominator, and writes it to the attention's output.
-static inline void bored_write_attention(
-    const struct bored_attention *a, const float *sums, size_t stride, const float *totals) {
-    for (size_t i = 0; i < a->row_count * a->group_count; i++) {
-        float *target = a->output + i / a->group_count * a->output_stride
-            + i % a->group_count * a->value_size;
-        for (size_t d = 0; d < a->value_size; d++) target[d] = sums[i * stride + d] / totals[i];
-    }
 }
 
 static inline size_t bored_round_up(size_t count, size_t multiple) {

@@ -179,8 +179,8 @@ const struct bored_kernels LEVEL_KERNELS = {
     .multiply_quantized = multiply_quantized, .multiply_probe = multiply_probe,
     .sum_values = sum_values,
 #else
-    multiply, multiply_quantized, quantize, attend, rms_norm, layer_norm, exponential_all,
-    activate, soft_cap_all, half_from_float, float_from_half, read_probe, multiply_probe,
-    delta, scan, convolve, multiply_floats, unpack_panel, soften, sum_values,
+    multiply, multiply_quantized, quantize, all_rows_by_panel, rms_norm, layer_norm,
+    exponential_all, activate, soft_cap_all, half_from_float, float_from_half, read_probe,
+    multiply_probe, delta, scan, convolve, multiply_floats, unpack_panel, soften, sum_values,
 #endif
 };

@@ -1,5 +1,6 @@
-// The 8-bit KV cache: writing it, and attention over it. The integer dot products and the softmax
-// come from the SIMD target's table.
+// The 8-bit KV cache: writing it, and attention over it. The integer dot products come from
+// the SIMD target's table.
+#include "attention.h"
 #include "formats.h"
 
 static size_t blocks_of(size_t size) { return (size + GROUP - 1) / GROUP; }
@@ -88,31 +89,27 @@ void bored_quantized_load(const struct bored_quantized_place *p, const uint8_t *
 /// The most positions whose values are summed in one call of the kernel.
 enum { STRETCH = 1024 };
 
-/// Returns the head in the run that holds `position`, and stores the position's index in that run.
-static const uint16_t *head_at(const struct bored_attention *a, size_t position, size_t *index) {
-    const struct bored_page *page = a->pages + position / a->page_size;
-    *index = page->position + position % a->page_size;
-    return page->run + a->head;
+/// The distance between two queries' quantized groups.
+static size_t group_stride(const struct bored_attention *a) {
+    return a->scratch_stride * sizeof(float) / sizeof(struct bored_input_group);
 }
 
-/// Computes the scores of positions `begin ..< end`, which are multiples of 32.
-static void score_keys(
-    int level, const struct bored_attention *a, struct bored_input_group *queries, size_t begin,
-    size_t end, float *scores, size_t stride) {
-    const size_t blocks = blocks_of(a->key_size), rows = a->row_count * a->group_count;
-    for (size_t row = 0; row < rows; row++) {
-        const float *query = a->query + row / a->group_count * a->query_stride
-            + row % a->group_count * a->key_size;
-        size_t whole = a->key_size / GROUP * GROUP;
-        bored_quantize(level, query, whole, queries + row * blocks);
-        if (whole == a->key_size) continue;
-        float rest[GROUP] = {0};
-        memcpy(rest, query + whole, (a->key_size - whole) * sizeof *rest);
-        bored_quantize(level, rest, GROUP, queries + row * blocks + blocks - 1);
-    }
-    for (size_t from = begin, count, index; from < end; from += count) {
-        count = bored_count_together(a, from, end);
-        const uint16_t *head = head_at(a, from, &index);
+// A quantized query is smaller than its floats.
+void bored_quantized_query(int level, const float *query, size_t size, float *target) {
+    struct bored_input_group *groups = (struct bored_input_group *)target;
+    const size_t whole = size / GROUP * GROUP;
+    bored_quantize(level, query, whole, groups);
+    if (whole == size) return;
+    float rest[GROUP] = {0};
+    memcpy(rest, query + whole, (size - whole) * sizeof *rest);
+    bored_quantize(level, rest, GROUP, groups + whole / GROUP);
+}
+
+void bored_quantized_scores(int level, const struct bored_attention *a, size_t from, size_t to) {
+    const size_t blocks = blocks_of(a->key_size);
+    for (size_t count, index; from < to; from += count) {
+        count = bored_count_together(a, from, to);
+        const uint16_t *head = bored_head_at(a, from, &index);
         const struct bored_product product = {
             .format = BORED_Q8_0,
             .panels = (const uint8_t *)(head + index * blocks * BORED_KEY_BLOCK),
@@ -120,79 +117,57 @@ static void score_keys(
             .panel_end = count / BORED_WIDTH,
             .output_count = count,
             .input_count = blocks * GROUP,
-            .groups = queries,
-            .group_stride = blocks,
-            .row_count = rows,
-            .y = scores + from,
-            .y_stride = stride,
+            .groups = (const struct bored_input_group *)bored_query(a, 0),
+            .group_stride = group_stride(a),
+            .row_count = a->row_count * a->group_count,
+            .y = bored_scores(a, 0) + from,
+            .y_stride = a->scratch_stride,
             .stream_count = 1,
         };
         bored_multiply(level, &product);
     }
 }
 
-/// Multiplies one row's attention weights for positions `from ..< from + count` by their values'
-/// scales, and quantizes them. Positions that the row does not see get zeros, whatever they hold.
-static void quantize_weights(
-    int level, const struct bored_attention *a, size_t row, const float *weights,
-    const float *scales, size_t from, size_t count, struct bored_input_group *groups) {
-    size_t end, first = bored_visible(a, row / a->group_count, &end);
-    first = first < from ? 0 : first - from < count ? first - from : count;
-    end = end < from ? 0 : end - from < count ? end - from : count;
+/// Multiplies a query's attention weights by their values' scales, and quantizes them in place.
+/// Positions that the query does not see get zeros, whatever they hold.
+void bored_quantized_weights(
+    int level, const struct bored_attention *a, size_t i, size_t from, size_t to) {
+    const struct bored_range own = bored_visible(a, i);
+    float *weights = bored_scores(a, i);
     _Alignas(64) float scaled[STRETCH];
-    memset(scaled, 0, first * sizeof *scaled);
-    for (size_t i = first; i < end; i++) scaled[i] = weights[from + i] * scales[i];
-    memset(scaled + end, 0, (count - end) * sizeof *scaled);
-    bored_quantize(level, scaled, count, groups);
+    for (size_t count, index; from < to; from += count) {
+        count = bored_count_together(a, from, to - from < STRETCH ? to : from + STRETCH);
+        const uint16_t *head = bored_head_at(a, from, &index);
+        bored_float_from_half(
+            level, head + scales_at(a->key_size, a->run_size) + index, count, scaled);
+        size_t first = own.begin < from ? 0 : own.begin - from < count ? own.begin - from : count;
+        size_t end = own.end < from ? 0 : own.end - from < count ? own.end - from : count;
+        memset(scaled, 0, first * sizeof *scaled);
+        for (size_t j = first; j < end; j++) scaled[j] = weights[from + j] * scaled[j];
+        memset(scaled + end, 0, (count - end) * sizeof *scaled);
+        // Groups are smaller than their floats, so they overwrite only what has been read.
+        bored_quantize(level, scaled, count, (struct bored_input_group *)weights + from / GROUP);
+    }
 }
 
-/// Adds the weighted values of positions `begin ..< end` to every row's output.
-static void sum_values(
-    int level, const struct bored_attention *a, const float *weights, size_t stride, size_t begin,
-    size_t end, float *output) {
-    const size_t rows = a->row_count * a->group_count, blocks = blocks_of(a->value_size);
-    _Alignas(64) float scales[STRETCH];
-    struct bored_input_group groups[BORED_VALUE_ROWS][STRETCH / GROUP];
-    for (size_t from = begin, count, index; from < end; from += count) {
-        count = bored_count_together(a, from, end - from < STRETCH ? end : from + STRETCH);
-        const uint16_t *head = head_at(a, from, &index);
-        bored_float_from_half(
-            level, head + scales_at(a->key_size, a->run_size) + index, count, scales);
-        for (size_t row = 0; row < rows; row += BORED_VALUE_ROWS) {
-            size_t size = rows - row < BORED_VALUE_ROWS ? rows - row : BORED_VALUE_ROWS;
-            for (size_t r = 0; r < size; r++)
-                quantize_weights(
-                    level, a, row + r, weights + (row + r) * stride, scales, from, count,
-                    groups[r]);
-            for (size_t block = 0; block < blocks; block++) {
+void bored_quantized_sums(
+    int level, const struct bored_attention *a, struct bored_range queries,
+    struct bored_range panels, size_t from, size_t to) {
+    for (size_t count, index; from < to; from += count) {
+        count = bored_count_together(a, from, to - from < STRETCH ? to : from + STRETCH);
+        const uint16_t *head = bored_head_at(a, from, &index);
+        for (size_t i = queries.begin; i < queries.end; i += BORED_VALUE_ROWS)
+            for (size_t panel = panels.begin; panel < panels.end; panel++) {
                 const struct bored_value_sum sum = {
-                    (const uint8_t *)(head + values_at(a->key_size, a->run_size, block)
+                    (const uint8_t *)(head + values_at(a->key_size, a->run_size, panel)
                                       + index * BORED_VALUE_BLOCK),
-                    count / GROUP, groups[0], STRETCH / GROUP, size,
-                    output + (row * blocks + block) * GROUP, blocks * GROUP};
+                    count / GROUP,
+                    (const struct bored_input_group *)bored_scores(a, i) + from / GROUP,
+                    group_stride(a),
+                    queries.end - i < BORED_VALUE_ROWS ? queries.end - i : BORED_VALUE_ROWS,
+                    bored_sums(a, i) + panel * GROUP,
+                    a->scratch_stride};
                 bored_quantized_kernels(level)->sum_values(&sum);
             }
-        }
     }
-}
-
-void bored_attend_quantized(int level, const struct bored_attention *a) {
-    const size_t rows = a->row_count * a->group_count;
-    const size_t stride = bored_round_up(a->capacity, BORED_WIDTH);
-    const size_t value_stride = bored_round_up(a->value_size, BORED_WIDTH);
-    // The same parts as for a Float16 cache. A quantized query is smaller than its floats.
-    float *scores = a->scratch, *queries = scores + rows * stride;
-    float *output = queries + rows * bored_round_up(a->key_size, BORED_WIDTH);
-    float *sums = output + rows * value_stride;
-    size_t end, begin = bored_visible(a, 0, &end) / BORED_WIDTH * BORED_WIDTH;
-    bored_visible(a, a->row_count - 1, &end);
-    end = bored_round_up(end, BORED_WIDTH);
-    score_keys(level, a, (struct bored_input_group *)queries, begin, end, scores, stride);
-    for (size_t i = 0; i < rows; i++) {
-        size_t last, first = bored_visible(a, i / a->group_count, &last);
-        sums[i] = bored_kernels(level)->soften(a, i, scores + i * stride, begin, first, last);
-    }
-    memset(output, 0, rows * value_stride * sizeof *output);
-    sum_values(level, a, scores, stride, begin, end, output);
-    bored_write_attention(a, output, value_stride, sums);
 }

@@ -185,7 +185,7 @@ static void multiply_quantized(const struct bored_product *p) {
 static float soften(
     const struct bored_attention *a, size_t index, float *scores, size_t padded, size_t begin,
     size_t end) {
-    (void)padded;
+    for (size_t i = padded; i < begin; i++) scores[i] = 0;
     const float *sink = a->sinks ? a->sinks + index % a->group_count : NULL;
     for (size_t i = begin; i < end; i++) {
         scores[i] = scores[i] * a->scale;
@@ -204,35 +204,12 @@ static float soften(
     return sink ? sum + exponential(*sink - highest) : sum;
 }
 
-static void attend_one(
-    const struct bored_attention *a, const float *query, size_t index, size_t begin, size_t end,
-    float *output) {
-    float *scores = a->scratch;
-    for (size_t position = begin / BORED_WIDTH * BORED_WIDTH; position < end;
-         position += BORED_WIDTH) {
-        memset(scores + position, 0, BORED_WIDTH * sizeof(float));
-        chain(bored_keys(a, position), query, a->key_size, scores + position);
-    }
-    float sum = soften(a, index, scores, begin, begin, end);
-    for (size_t first = 0; first < a->value_size; first += BORED_WIDTH) {
-        float sums[BORED_WIDTH] = {0};
-        for (size_t from = begin, count; from < end; from += count) {
-            count = bored_count_together(a, from, end);
-            chain(bored_values(a, first, from), scores + from, count, sums);
-        }
-        for (size_t i = 0; i < BORED_WIDTH && first + i < a->value_size; i++)
-            output[first + i] = sums[i] / sum;
-    }
-}
-
-static void attend(const struct bored_attention *a) {
-    for (size_t row = 0; row < a->row_count; row++) {
-        size_t end, begin = bored_visible(a, row, &end);
-        for (size_t g = 0; g < a->group_count; g++)
-            attend_one(
-                a, a->query + row * a->query_stride + g * a->key_size,
-                row * a->group_count + g, begin, end,
-                a->output + row * a->output_stride + g * a->value_size);
+static void rows_by_panel(
+    size_t rows, const uint16_t *weights, size_t count, const float *x, size_t x_stride, float *y,
+    size_t y_stride, int resume) {
+    for (size_t row = 0; row < rows; row++) {
+        if (!resume) memset(y + row * y_stride, 0, BORED_WIDTH * sizeof(float));
+        chain(weights, x + row * x_stride, count, y + row * y_stride);
     }
 }
 
@@ -403,7 +380,7 @@ static void unpack_panel(
 }
 
 const struct bored_kernels bored_scalar_kernels = {
-    multiply, multiply_quantized, quantize, attend, rms_norm, layer_norm, exponential_all,
+    multiply, multiply_quantized, quantize, rows_by_panel, rms_norm, layer_norm, exponential_all,
     activate, soft_cap_all, half_from_float_all, float_from_half_all, read_probe,
     multiply_probe, delta, scan, convolve, multiply_floats, unpack_panel, soften, sum_values,
 };

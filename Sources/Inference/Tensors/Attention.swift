@@ -29,9 +29,6 @@ public struct AttentionRule: Sendable, Hashable {
 }
 
 extension Kernels {
-    /// The maximum number of tokens that one kernel pass processes for a KV head.
-    private static let attentionRowCount = 8
-
     /// The number of scratch floats that attention needs for any layer of a KV cache, with up to
     /// `queryHeadCount` query heads.
     public static func attentionScratchCount(
@@ -43,165 +40,152 @@ extension Kernels {
             keySize = max(keySize, heads.keySize)
             valueSize = max(valueSize, heads.valueSize)
         }
-        return bored_attention_scratch(
-            attentionRowCount, queryHeadCount, keySize, valueSize, cache.capacity)
+        let stride = bored_attention_stride(keySize, valueSize, cache.capacity)
+        return ScratchSlots.headerCount + AttentionTile.rowCountMaximum * queryHeadCount * stride
     }
 
-    /// Computes one layer's attention for the last `rowCount` of the `positionCount` positions
-    /// written to the cache, masked by `rule`.
-    ///
-    /// Each query row holds `queryHeadCount` key-sized heads, with RoPE applied. Consecutive query
-    /// heads share a KV head. Each output row holds the same number of value-sized heads. Pages
-    /// before the first token's window are not read.
-    ///
-    /// - Parameters:
-    ///   - sinks: one extra softmax logit per query head, which has no value (attention sinks, Xiao
-    ///     et al. 2023, as used by gpt-oss).
-    ///   - biases: for each query head, the 2r + 1 values that are added to the scores of keys from
-    ///     r positions before the query to r after it (MPNet). Farther keys get the outermost ones.
+    /// Computes one layer's attention for one request. `PreparedAttention` describes the operands.
     public func attend(
         query: borrowing FloatBuffer, queryLayout: RowLayout, rowCount: Int, queryHeadCount: Int,
         cache: borrowing KeyValueCache, layer: Int, positionCount: Int, rule: AttentionRule,
         sinks: FloatVector? = nil, biases: FloatVector? = nil, scratch: inout FloatBuffer,
         into output: inout FloatBuffer, outputLayout: RowLayout? = nil, pool: some ParallelFor
     ) {
-        let layout = cache.layout
-        precondition(layer >= 0 && layer < layout.layerCount)
-        let heads = layout.layers[layer]
-        precondition(heads.count > 0 && queryHeadCount % heads.count == 0)
-        precondition(sinks.map { $0.count == queryHeadCount } ?? true)
-        let biasCount = (biases?.count ?? 0) / queryHeadCount
-        precondition(biases == nil || biasCount % 2 == 1)
-        let outputWidth = queryHeadCount * heads.valueSize
-        let outputLayout = outputLayout ?? RowLayout(stride: outputWidth)
-        queryLayout.check(
-            rowCount: rowCount, width: queryHeadCount * heads.keySize, within: query.count)
-        outputLayout.check(rowCount: rowCount, width: outputWidth, within: output.count)
-        precondition(rowCount <= positionCount && positionCount <= cache.pagedCount)
-        let scratchPerHead = bored_attention_scratch(
-            Self.attentionRowCount, 1, heads.keySize, heads.valueSize, cache.capacity)
-        precondition(scratch.count >= queryHeadCount * scratchPerHead)
-        // The pointers outlive `run`, which returns after every part; a part writes only its
-        // own heads of the output and its own slice of the scratch.
-        nonisolated(unsafe) let whole = unsafe bored_attention(
-            query: query.base + queryLayout.offset, query_stride: queryLayout.stride,
-            row_count: rowCount, group_count: 0, key_size: heads.keySize,
-            value_size: heads.valueSize, pages: UnsafePointer(cache.table),
-            page_size: layout.pagePositionCount, run_size: layout.runPositionCount,
-            head: layout.start(ofLayer: layer), capacity: cache.capacity,
-            length: 0, sees_all: 0, window: 0, scale: rule.scale,
-            cap: rule.cap ?? 0, sinks: sinks?.base, scratch: scratch.base,
-            output: output.base + outputLayout.offset, output_stride: outputLayout.stride,
-            biases: biases?.base, bias_reach: biasCount / 2, position: 0)
-        let headWork = (heads.keySize + heads.valueSize) * max(1, positionCount)
-        let parts = AttentionParts(
-            queryHeadCount: queryHeadCount, cachedHeadCount: heads.count,
-            threadCount: pool.threadCount)
-        let rowsPerPass = min(
-            Self.attentionRowCount, max(1, Self.workLimit / (headWork * parts.size)))
-        // Round up to whole pages, so that consecutive decode steps report the same amount of work.
-        let pagedCount = layout.pageCount(ofPositions: positionCount) * layout.pagePositionCount
-        let work = rowCount * queryHeadCount * (heads.keySize + heads.valueSize) * pagedCount
-        pool.run(partCount: parts.count, work: work, isLocal: true) { index in
-            let (queryHeads, cachedHead) = parts[index]
-            let first = queryHeads.lowerBound
-            var part = unsafe whole
-            unsafe part.group_count = queryHeads.count
-            unsafe part.head += cachedHead * layout.stride(of: heads)
-            unsafe part.scratch += first * scratchPerHead
-            if unsafe part.sinks != nil { unsafe part.sinks += first }
-            if unsafe part.biases != nil { unsafe part.biases += first * biasCount }
-            var row = 0
-            while row < rowCount {
-                if pool.isAbandoned { return }
-                unsafe part.position = positionCount - rowCount + row
-                let view = unsafe RowView(rule, position: part.position, of: positionCount)
-                unsafe part.query =
-                    whole.query + row * whole.query_stride + first * heads.keySize
-                unsafe part.output =
-                    whole.output + row * whole.output_stride + first * heads.valueSize
-                unsafe part.row_count = min(rowsPerPass, rowCount - row, view.rowCountMaximum)
-                unsafe part.length = view.end
-                unsafe part.window = view.window
-                unsafe part.sees_all = view.isCommon ? 1 : 0
-                unsafe attend(&part, over: heads.format)
-                row += unsafe part.row_count
+        let attention = PreparedAttention(
+            query: query, queryLayout: queryLayout, rowCount: rowCount,
+            queryHeadCount: queryHeadCount, cache: cache, layer: layer,
+            positionCount: positionCount, rule: rule, sinks: sinks, biases: biases, into: &output,
+            outputLayout: outputLayout)
+        attend(attention, scratch: &scratch, pool: pool)
+    }
+
+    /// Threads take whole tiles, whose scores then stay in one core's cache. If there are too few
+    /// tiles to keep all threads busy, the threads share each step of all tiles instead.
+    func attend(_ attention: PreparedAttention, scratch: inout FloatBuffer, pool: some ParallelFor)
+    {
+        guard attention.rowCount > 0 else { return }
+        let slots = ScratchSlots(&scratch, stride: attention.stride, pool.threadCount)
+        guard let tiling = Tiling(attention, queryLimit: slots.queryLimit, pool.threadCount) else {
+            return attendInSteps(attention, slots.whole, pool)
+        }
+        pool.run(
+            partCount: tiling.count, work: attention.pagedWork, isLocal: true,
+            workOfPart: { tiling[$0].rows.count * tiling[$0].heads.count * attention.queryWork },
+            { index in
+                let (rows, heads) = tiling[index]
+                slots.withSlot { slot in
+                    var row = rows.lowerBound
+                    while row < rows.upperBound {
+                        let tile = attention.tile(row..<rows.upperBound, heads, in: slot, code)
+                        tile.begin()
+                        tile.score(blocks: tile.blocks)
+                        tile.soften(queries: tile.queries)
+                        tile.finish(queries: tile.queries, panels: tile.panels)
+                        row += tile.rowCount
+                    }
+                }
+            })
+    }
+
+    /// Divides the scores by position, the softmax by query, and the values by dimension. No sum is
+    /// divided, so no bit changes.
+    private func attendInSteps(
+        _ attention: PreparedAttention, _ slot: ScratchSlot, _ pool: some ParallelFor
+    ) {
+        let (headCount, threadCount) = (attention.cachedHeadCount, pool.threadCount)
+        var row = 0
+        while row < attention.rowCount, !pool.isAbandoned {
+            let rows = row..<min(attention.rowCount, row + AttentionTile.rowCountMaximum)
+            let first = attention.tile(rows, attention.queryHeads(of: 0), in: slot, code)
+            let (blocks, queryCount) = (first.blocks, first.queries.count)
+            precondition(headCount * queryCount <= slot.queryCount)
+            @Sendable func tile(_ head: Int) -> AttentionTile {
+                let own = slot.dropFirst(head * queryCount)
+                return attention.tile(rows, attention.queryHeads(of: head), in: own, code)
             }
-        }
-    }
-
-    private func attend(_ part: inout bored_attention, over format: CacheFormat) {
-        switch format {
-        case .f16: unsafe bored_attend(code, &part)
-        case .q8: unsafe bored_attend_quantized(code, &part)
+            for head in 0..<headCount { tile(head).begin() }
+            let work = attention.pagedWork / attention.rowCount * first.rowCount
+            let leastCount = (work / Self.workLimit / threadCount + 1) * threadCount
+            let partCount = max(leastCount, ProductParts.partsPerThread * threadCount)
+            pool.share(
+                headCount * blocks.count, among: partCount, unitWork: first.blockWork, work: work
+            ) { cells in
+                cells.forEachRow(width: blocks.count) { head, own in
+                    let start = blocks.lowerBound
+                    tile(head).score(blocks: start + own.lowerBound..<start + own.upperBound)
+                }
+            }
+            pool.share(headCount * queryCount, among: partCount, unitWork: first.softmaxWork) {
+                $0.forEachRow(width: queryCount) { tile($0).soften(queries: $1) }
+            }
+            // Parts that share a panel each read it, which is worth it only for a few queries.
+            let (width, panelCount) = (first.panels.count, headCount * first.panels.count)
+            let worthCount = panelCount * max(1, queryCount / 4) / threadCount * threadCount
+            let count = min(partCount, max(leastCount, worthCount))
+            pool.share(
+                panelCount * queryCount, among: count, unitWork: first.panelWork, work: work
+            ) { cells in
+                cells.forEachRow(width: queryCount) { index, queries in
+                    let (head, panel) = index.quotientAndRemainder(dividingBy: width)
+                    tile(head).finish(queries: queries, panels: panel..<panel + 1)
+                }
+            }
+            row += first.rowCount
         }
     }
 }
 
-/// The range of positions that a token attends to, in a form from which the attention kernel can
-/// derive the ranges of the following tokens.
-private struct RowView {
-    /// One past the last position that a token attends to.
-    let end: Int
-    /// The number of positions in a token's attention window, or 0 if it reaches back to the start.
-    let window: Int
-    /// Whether the following tokens attend to the same positions as this one, as in bidirectional
-    /// attention, instead of one more position each.
-    let isCommon: Bool
-    /// The number of consecutive tokens whose attention ranges the kernel can derive from the first
-    /// one's, and so process in one call.
-    let rowCountMaximum: Int
+/// Divides a request's attention into tiles of a few tokens by query heads of one KV head. Those
+/// of a KV head are adjacent, so that a thread finds its keys and values in the cache again.
+struct Tiling {
+    /// With this many parts for each thread, the others can take over from one that is slow.
+    static let partsPerThread = 4
+    /// Below this many multiply-adds, two more barriers would cost more than idle threads do.
+    private static let steppedWork = 1 << 20
 
-    init(_ rule: AttentionRule, position: Int, of positionCount: Int) {
-        if rule.seesAhead {
-            // Tokens attend to the same positions until the window leaves the first one behind.
-            let commonCount = rule.window.map { $0 - position } ?? .max
-            (end, isCommon, rowCountMaximum) = (positionCount, true, max(1, commonCount))
-            window = commonCount > 0 ? 0 : positionCount + commonCount - 1
-            return
-        }
-        guard rule.seesAll else {
-            (end, window, isCommon) = (position + 1, rule.window ?? 0, false)
-            rowCountMaximum = .max
-            return
-        }
-        guard let width = rule.window else {
-            (end, window, isCommon) = (positionCount, 0, true)
-            rowCountMaximum = .max
-            return
-        }
-        // The window slides with each token until it reaches the end of the sequence, and then
-        // shrinks.
-        let reach = width / 2
-        let movingCount = positionCount - reach - position
-        isCommon = false
-        end = min(positionCount, position + reach + 1)
-        window = movingCount > 0 ? width : positionCount - position + reach
-        rowCountMaximum = max(1, movingCount)
-    }
-}
-
-/// Divides a layer's query heads among threads by KV head. If there are fewer KV heads than
-/// threads, each KV head's query heads are split further.
-private struct AttentionParts {
     let count: Int
-    /// The maximum number of query heads in one thread's attention task.
-    let size: Int
-    private let perCachedHead: Int
+    private let attention: PreparedAttention
     private let shareCount: Int
+    private let rowsPerTile: Int
+    private let passCount: Int
 
-    init(queryHeadCount: Int, cachedHeadCount: Int, threadCount: Int) {
-        perCachedHead = queryHeadCount / cachedHeadCount
-        shareCount = max(1, min(perCachedHead, threadCount / cachedHeadCount))
-        size = (perCachedHead + shareCount - 1) / shareCount
-        count = cachedHeadCount * shareCount
+    /// Returns nil if threads had better share each step.
+    ///
+    /// - Parameter queryLimit: the most tokens times heads in a tile.
+    init?(_ attention: PreparedAttention, queryLimit: Int, _ threadCount: Int) {
+        guard queryLimit > 0 else { return nil }
+        let limit = min(queryLimit, max(1, Kernels.workLimit / attention.queryWork))
+        self.init(attention, queryLimit: limit, rowLimit: AttentionTile.rowCountMaximum)
+        let rowCount = min(attention.rowCount, AttentionTile.rowCountMaximum)
+        let work = rowCount * attention.queryHeadCount * attention.queryWork
+        if suits(threadCount) || work < Self.steppedWork { return }
+        self = Tiling(attention, queryLimit: limit, rowLimit: AttentionTile.rowCountMaximum / 2)
+        guard suits(threadCount) else { return nil }
     }
 
-    subscript(index: Int) -> (queryHeads: Range<Int>, cachedHead: Int) {
-        let (cachedHead, share) = index.quotientAndRemainder(dividingBy: shareCount)
-        let first = cachedHead * perCachedHead
-        let begin = first + share * perCachedHead / shareCount
-        return (begin..<first + (share + 1) * perCachedHead / shareCount, cachedHead)
+    private init(_ attention: PreparedAttention, queryLimit: Int, rowLimit: Int) {
+        self.attention = attention
+        shareCount = (attention.groupCount + queryLimit - 1) / queryLimit
+        let headCount = (attention.groupCount + shareCount - 1) / shareCount
+        rowsPerTile = min(rowLimit, queryLimit / headCount)
+        passCount = (attention.rowCount + rowsPerTile - 1) / rowsPerTile
+        count = attention.cachedHeadCount * shareCount * passCount
+    }
+
+    /// Whether the busiest thread would have at most a tenth more than the mean.
+    private func suits(_ threadCount: Int) -> Bool {
+        let most = (count + threadCount - 1) / threadCount
+        return threadCount == 1
+            || most >= Self.partsPerThread && 10 * most * threadCount <= 11 * count
+    }
+
+    subscript(index: Int) -> (rows: Range<Int>, heads: Range<Int>) {
+        let (share, pass) = index.quotientAndRemainder(dividingBy: passCount)
+        let row = pass * rowsPerTile
+        return (
+            row..<min(attention.rowCount, row + rowsPerTile),
+            attention.queryHeads(of: share / shareCount).part(share % shareCount, of: shareCount)
+        )
     }
 }
 

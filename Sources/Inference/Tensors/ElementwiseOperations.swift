@@ -69,11 +69,17 @@ extension Kernels {
 
     /// Caps the gates at `limit` and clamps the up values to ±`limit`, in rows as `gate` reads
     /// them.
-    public func limit(gateAndUp x: inout FloatBuffer, width: Int, rowCount: Int, to limit: Float) {
+    public func limit(
+        gateAndUp x: inout FloatBuffer, width: Int, rowCount: Int, to limit: Float,
+        pool: some ParallelFor = SerialFor()
+    ) {
         precondition(2 * width * rowCount <= x.count)
-        for row in 0..<rowCount {
-            unsafe bored_clamp(-.infinity, limit, width, x.base + 2 * row * width)
-            unsafe bored_clamp(-limit, limit, width, x.base + (2 * row + 1) * width)
+        nonisolated(unsafe) let base = unsafe x.base
+        pool.share(rowCount: rowCount, rowWork: 2 * width) { rows in
+            for row in rows {
+                unsafe bored_clamp(-.infinity, limit, width, base + 2 * row * width)
+                unsafe bored_clamp(-limit, limit, width, base + (2 * row + 1) * width)
+            }
         }
     }
 
@@ -210,16 +216,26 @@ extension Kernels {
     }
 
     /// Multiplies the first `count` elements of a buffer by `factor`, in place.
-    public func scale(_ x: inout FloatBuffer, by factor: Float, count: Int) {
+    public func scale(
+        _ x: inout FloatBuffer, by factor: Float, count: Int, pool: some ParallelFor = SerialFor()
+    ) {
         precondition(count >= 0 && count <= x.count)
-        unsafe bored_scale(factor, count, x.base)
+        nonisolated(unsafe) let base = unsafe x.base
+        pool.share(rowCount: count, rowWork: 1) {
+            unsafe bored_scale(factor, $0.count, base + $0.lowerBound)
+        }
     }
 
     /// Soft-caps the first `count` elements of a buffer in place: x = cap * tanh(x / cap) (Gemma
     /// 2).
-    public func softCap(_ x: inout FloatBuffer, cap: Float, count: Int) {
+    public func softCap(
+        _ x: inout FloatBuffer, cap: Float, count: Int, pool: some ParallelFor = SerialFor()
+    ) {
         precondition(count >= 0 && count <= x.count && cap > 0)
-        unsafe bored_soft_cap(code, x.base, cap, count, x.base)
+        nonisolated(unsafe) let base = unsafe x.base
+        pool.share(rowCount: count, rowWork: 1) {
+            unsafe bored_soft_cap(code, base + $0.lowerBound, cap, $0.count, base + $0.lowerBound)
+        }
     }
 
     /// Computes the softmax of a range of a buffer in place. The denominator is summed in 16 lanes

@@ -110,12 +110,17 @@ public struct KeyValueCache: ~Copyable {
         // The sources were checked above, and parts write disjoint rows.
         nonisolated(unsafe) let keys = unsafe newKeys.base + keyLayout.offset
         nonisolated(unsafe) let values = unsafe newValues.base + valueLayout.offset
-        let rowWork = heads.count * max(heads.keySize, heads.valueSize)
-        pool.share(rowCount: rowCount, rowWork: rowWork) { rows in
-            for row in rows {
-                unsafe own.write(
-                    row: firstRow + row, keys: keys + row * keyLayout.stride,
-                    values: values + row * valueLayout.stride, level: kernels.level)
+        // The keys of 32 positions share their cache lines, so threads divide the heads first.
+        // Even a single key touches a line for each of its elements.
+        let keyWork = heads.keySize * max(1, 64 / max(1, rowCount))
+        pool.share(rowCount: heads.count * rowCount, rowWork: max(keyWork, heads.valueSize)) {
+            $0.forEachRow(width: rowCount) { head, rows in
+                for row in rows {
+                    unsafe own.write(
+                        row: firstRow + row, heads: head..<head + 1,
+                        keys: keys + row * keyLayout.stride,
+                        values: values + row * valueLayout.stride, level: kernels.level)
+                }
             }
         }
     }
@@ -190,13 +195,16 @@ public struct KeyValueCache: ~Copyable {
         return unsafe (page.run + start, page.position + position % pageSize)
     }
 
-    /// Writes one new token's keys and values for all heads to a layer's KV cache, `row` positions
-    /// past the committed ones.
+    /// Writes one new token's keys and values to a layer's KV cache, `row` positions past the
+    /// committed ones.
+    ///
+    /// - Parameter some: the heads to write, or nil for all.
     public func write(
-        row: Int, keys: UnsafePointer<Float>, values: UnsafePointer<Float>, level: KernelLevel
+        row: Int, heads some: Range<Int>? = nil, keys: UnsafePointer<Float>,
+        values: UnsafePointer<Float>, level: KernelLevel
     ) {
         let (run, position) = unsafe place(of: count + row)
-        for head in 0..<heads.count {
+        for head in some ?? 0..<heads.count {
             let (key, value) = unsafe (keys + head * heads.keySize, values + head * heads.valueSize)
             if heads.format == .q8 {
                 var place = unsafe quantizedPlace(count + row, head: head)

@@ -89,11 +89,8 @@ extension Kernels {
         pool: some ParallelFor
     ) {
         nonisolated(unsafe) let (product, groups) = unsafe (product, groups)
-        let perPart = 16
-        let partCount = (unsafe product.row_count + perPart - 1) / perPart
-        let work = unsafe product.row_count * product.input_count
-        pool.run(partCount: partCount, work: work, isLocal: true) { index in
-            for row in index * perPart..<min(unsafe product.row_count, (index + 1) * perPart) {
+        unsafe pool.share(rowCount: product.row_count, rowWork: product.input_count) { rows in
+            for row in rows {
                 unsafe bored_quantize(
                     code, product.x + row * product.x_stride, product.input_count,
                     groups + row * product.group_stride)
@@ -125,7 +122,9 @@ extension Kernels {
             least: panelsTogether(in: product),
             streamCount: streamCount(of: product))
         let work = unsafe product.row_count * product.input_count * product.output_count
-        pool.run(partCount: parts.count, work: work, isLocal: true) { index in
+        pool.run(
+            partCount: parts.count, work: work, isLocal: true, workOfPart: { parts.work(of: $0) }
+        ) { index in
             let (rows, panels, streamDistance) = parts[index]
             guard !panels.isEmpty else { return }
             var part = unsafe product
@@ -186,10 +185,8 @@ extension Kernels {
         guard let start = unsafe given.x else { preconditionFailure("the matmul has no input") }
         nonisolated(unsafe) let x = unsafe start
         let xStride = unsafe given.x_stride
-        let perPart = 16
-        let partCount = (rowCount + perPart - 1) / perPart
-        pool.run(partCount: partCount, work: rowCount * inputCount, isLocal: true) { index in
-            for row in index * perPart..<min(rowCount, (index + 1) * perPart) {
+        pool.share(rowCount: rowCount, rowWork: 3 * inputCount) { rows in
+            for row in rows {
                 let (source, rest) = unsafe (x + row * xStride, remainders + row * inputCount)
                 let (first, second) = unsafe (
                     groups + row * stride, groups + (rowCount + row) * stride
@@ -236,12 +233,21 @@ extension Kernels {
         var product: bored_product
         /// The number of 32-row weight panels in each of a matmul's parallel tasks, and the number
         /// of them that the kernel reads concurrently.
-        let partSize: Int
-        let streamCount: Int
-        let parts: Range<Int>
+        var partSize = 1
+        var streamCount = 1
+        var parts = 0..<0
         /// Whether a matmul in a batch quantizes its input, rather than reusing the previous
         /// matmul's quantized input.
         let roundsRows: Bool
+
+        var panelWork: Int {
+            unsafe product.row_count * product.input_count * PanelMatrix.panelWidth
+        }
+
+        func panels(of part: Int) -> Range<Int> {
+            let first = (part - parts.lowerBound) * partSize
+            return unsafe first..<min(product.panel_end, first + partSize)
+        }
     }
 
     fileprivate var entries: [Entry] = []
@@ -275,8 +281,8 @@ extension Kernels {
 
 extension Kernels {
     /// The target number of multiply-adds per parallel task in a batch of matmuls, a few
-    /// microseconds of work. A task always has at least as many weight panels as the kernel
-    /// processes together.
+    /// microseconds of work. A task has as many weight panels as the kernel processes together,
+    /// unless that would leave threads idle.
     private static let listedWork = 1 << 18
 
     /// Runs every matmul in a list, from rows of `x` to non-overlapping rows of `y`. Each result is
@@ -308,7 +314,7 @@ extension Kernels {
             }
             if isDone { return }
         }
-        multiplyCuts(of: list, pool: pool)
+        multiplyCuts(of: &list, pool: pool)
     }
 
     /// Runs the prepared matmuls of a list on this computer's CPU.
@@ -319,9 +325,10 @@ extension Kernels {
         }
         list.cuts.removeAll(keepingCapacity: true)
         for index in list.prepared.indices {
-            unsafe addCut(list.prepared[index].product, roundsRows: false, to: &list)
+            let product = unsafe list.prepared[index].product
+            unsafe list.cuts.append(ProductList.Cut(product: product, roundsRows: false))
         }
-        multiplyCuts(of: list, pool: pool)
+        multiplyCuts(of: &list, pool: pool)
     }
 
     private func multiplyHere(_ prepared: PreparedProduct, pool: some ParallelFor) {
@@ -354,18 +361,14 @@ extension Kernels {
         }
     }
 
-    private func multiplyCuts(of list: ProductList, pool: some ParallelFor) {
-        var work = 0
-        for cut in list.cuts {
-            work +=
-                unsafe cut.product.row_count * cut.product.input_count * cut.product.output_count
-        }
+    private func multiplyCuts(of list: inout ProductList, pool: some ParallelFor) {
+        let work = divideCuts(of: &list, threadCount: pool.threadCount)
         unsafe list.cuts.withUnsafeBufferPointer { cuts in
             // The pointers outlive the loop, which returns after every part. Parts write to
             // disjoint memory.
             nonisolated(unsafe) let cuts = unsafe cuts
             guard let last = unsafe cuts.last else { return }
-            pool.run(partCount: last.parts.upperBound, work: work, isLocal: true) { part in
+            @Sendable func cut(of part: Int) -> ProductList.Cut {
                 var (first, end) = unsafe (0, cuts.count)
                 while end - first > 1 {
                     let middle = (first + end) / 2
@@ -375,13 +378,17 @@ extension Kernels {
                         end = middle
                     }
                 }
-                unsafe multiply(cuts[first], part: part)
+                return unsafe cuts[first]
             }
+            pool.run(
+                partCount: last.parts.upperBound, work: work, isLocal: true,
+                workOfPart: { cut(of: $0).panels(of: $0).count * cut(of: $0).panelWork },
+                { multiply(cut(of: $0), part: $0) })
         }
     }
 
-    /// Prepares a batch of matmuls: builds their kernel arguments, divides them into parallel
-    /// tasks, and assigns scratch space for the quantized inputs.
+    /// Prepares a batch of matmuls: builds their kernel arguments, and assigns scratch space for
+    /// the quantized inputs.
     private func cut(
         _ list: inout ProductList, _ x: borrowing FloatBuffer, _ y: inout FloatBuffer,
         _ scratch: inout ProductScratch
@@ -403,20 +410,28 @@ extension Kernels {
                 groupCount += unsafe rowCount * product.group_stride
                 unsafe product.groups = UnsafePointer(scratch.groups(count: groupCount) + first)
             }
-            unsafe addCut(product, roundsRows: isRounded && !isAgain, to: &list)
+            unsafe list.cuts.append(
+                ProductList.Cut(product: product, roundsRows: isRounded && !isAgain))
         }
     }
 
-    private func addCut(_ product: bored_product, roundsRows: Bool, to list: inout ProductList) {
-        let together = unsafe panelsTogether(in: product)
-        let panelWork = unsafe product.row_count * product.input_count * PanelMatrix.panelWidth
-        let partSize = max(1, Self.listedWork / panelWork / together) * together
-        let first = list.cuts.last?.parts.upperBound ?? 0
-        let end = unsafe first + (product.panel_end + partSize - 1) / partSize
-        unsafe list.cuts.append(
-            ProductList.Cut(
-                product: product, partSize: partSize, streamCount: streamCount(of: product),
-                parts: first..<end, roundsRows: roundsRows))
+    /// Divides a batch's matmuls into parallel tasks, and returns their multiply-adds.
+    private func divideCuts(of list: inout ProductList, threadCount: Int) -> Int {
+        let work = list.cuts.reduce(0) { unsafe $0 + $1.panelWork * $1.product.panel_end }
+        let most = threadCount > 1 ? work / (ProductParts.partsPerThread * threadCount) : .max
+        var first = 0
+        for index in list.cuts.indices {
+            let cut = list.cuts[index]
+            let least = unsafe panelsTogether(in: cut.product)
+            let together = least * cut.panelWork <= most ? least : 1
+            let size = max(1, min(Self.listedWork, most) / cut.panelWork / together) * together
+            let end = unsafe first + (cut.product.panel_end + size - 1) / size
+            list.cuts[index].partSize = size
+            list.cuts[index].streamCount = unsafe streamCount(of: cut.product)
+            list.cuts[index].parts = first..<end
+            first = end
+        }
+        return work
     }
 
     private func roundRows(of cut: ProductList.Cut) {
@@ -434,8 +449,7 @@ extension Kernels {
     private func multiply(_ cut: ProductList.Cut, part: Int) {
         var product = unsafe cut.product
         let code = unsafe level(of: product).code
-        let first = (part - cut.parts.lowerBound) * cut.partSize
-        let end = unsafe min(product.panel_end, first + cut.partSize)
+        let (first, end) = (cut.panels(of: part).lowerBound, cut.panels(of: part).upperBound)
         let wholeEnd = unsafe min(end, product.output_count / PanelMatrix.panelWidth)
         let length = cut.streamCount > 1 ? (wholeEnd - first) / cut.streamCount : 0
         unsafe product.panel_begin = first
@@ -519,134 +533,5 @@ extension Kernels {
     mutating func sums(rowCount: Int, outputCount: Int) -> UnsafeMutablePointer<Float> {
         precondition(2 * rowCount * outputCount <= sums.count, "the scratch is too small")
         return unsafe sums.base
-    }
-}
-
-// MARK: work partitioning
-
-/// The partition of a matmul into parts for a thread pool, ordered so that each thread's parts are
-/// adjacent. Each thread gets its own input rows if there are many, and otherwise its own panels,
-/// which are groups of 32 weight rows.
-///
-/// If the kernel reads several panels at once, a thread's panels are divided into that many
-/// streams, and each part covers a span of every stream. A part starts where the thread's previous
-/// part ended, because hardware prefetchers lose time at every jump.
-struct ProductParts {
-    private let rowCount: Int
-    private let rowsPerPart: Int
-    private let stripeCount: Int
-    private let panelCount: Int
-    /// The number of a weight matrix's panels that have all 32 rows. Only these full panels are
-    /// read as concurrent streams.
-    private let wholeCount: Int
-    /// The number of 32-row weight panels that each thread gets when a matmul is divided by weights
-    /// rather than by tokens.
-    private let panelsPerThread: Int
-    private let shares: PanelShares
-    /// The number of tasks into which a matmul divides one thread's weights for one group of
-    /// tokens. It includes a task for any panels that do not divide evenly into concurrent read
-    /// streams.
-    private let partCount: Int
-    /// The number of sequential streams of weights that each thread of a matmul reads concurrently,
-    /// to keep several hardware prefetchers busy.
-    let streamCount: Int
-    let count: Int
-
-    private static let rowCountMaximum = 256
-    /// The minimum number of tokens per thread for dividing a matmul among threads by token. With
-    /// fewer, all threads would stall on the same weights.
-    private static let rowsPerThread = 16
-
-    /// Divides a matmul into tasks for `threadCount` threads.
-    ///
-    /// - Parameters:
-    ///   - least: the number of 32-row weight panels that the kernel processes together.
-    ///   - streamCount: the number of panels that a thread reads concurrently when there are few
-    ///     input rows.
-    init(
-        _ product: bored_product, panelCount: Int, threadCount: Int, least: Int, streamCount: Int
-    ) {
-        let (rowCount, inputCount) = unsafe (product.row_count, product.input_count)
-        let isByRows = rowCount >= Self.rowsPerThread * threadCount
-        let ownRows = isByRows ? (rowCount + threadCount - 1) / threadCount : rowCount
-        let rowWork = 2 * PanelMatrix.panelWidth * inputCount
-        rowsPerPart = min(ownRows, Self.rowCountMaximum, max(1, Kernels.workLimit / rowWork))
-        stripeCount = (rowCount + rowsPerPart - 1) / rowsPerPart
-        let divisionCount = isByRows ? 1 : max(1, min(threadCount, panelCount / least))
-        panelsPerThread = (panelCount + divisionCount - 1) / divisionCount
-        let streamCount = isByRows ? 1 : streamCount
-        let panelWork = rowsPerPart * inputCount
-        shares = PanelShares(
-            panelCount: panelsPerThread / streamCount, panelWork: panelWork * streamCount,
-            least: streamCount == 1 ? least : 1, most: PanelShares.most / streamCount)
-        partCount = shares.count + (streamCount == 1 ? 0 : 1)
-        count = divisionCount * stripeCount * partCount
-        self.streamCount = streamCount
-        self.rowCount = rowCount
-        self.panelCount = panelCount
-        wholeCount = unsafe product.output_count / PanelMatrix.panelWidth
-    }
-
-    /// Returns one parallel task of a matmul: its input rows, its 32-row weight panels, and the
-    /// distance in panels between its concurrent read streams, which is 0 for a single stream. The
-    /// panel range may be empty if the last thread has fewer panels than the others.
-    subscript(index: Int) -> (rows: Range<Int>, panels: Range<Int>, streamDistance: Int) {
-        let (thread, own) = index.quotientAndRemainder(dividingBy: stripeCount * partCount)
-        let (stripe, part) = own.quotientAndRemainder(dividingBy: partCount)
-        let row = stripe * rowsPerPart
-        let rows = row..<min(rowCount, row + rowsPerPart)
-        let first = min(panelCount, thread * panelsPerThread)
-        let end = min(panelCount, first + panelsPerThread)
-        let length = max(0, min(end, wholeCount) - first) / streamCount
-        guard part < shares.count else {
-            // The panels that do not divide evenly into streams.
-            return (rows, first + length * streamCount..<end, 0)
-        }
-        let panels = shares[part]
-        let last = streamCount == 1 ? end : first + length
-        let range =
-            min(last, first + panels.lowerBound)..<min(last, first + panels.upperBound)
-        return (rows, range, streamCount == 1 ? 0 : length)
-    }
-}
-
-/// The division of one thread's share of a matmul's weights into tasks. Large tasks come first and
-/// keep the hardware prefetchers busy. Small tasks follow, which idle threads can steal so that all
-/// threads finish at about the same time.
-struct PanelShares {
-    private let panelCount: Int
-    private let large: Int
-    private let largeCount: Int
-    private let small: Int
-
-    /// The target number of multiply-adds in each of the large tasks that begin a thread's share of
-    /// a matmul. They are never smaller than the tasks that follow them for work stealing.
-    private static let work = 1 << 21
-    static let most = 32
-
-    /// Divides one thread's share of a matmul, `panelCount` panels of 32 weight rows, into large
-    /// tasks followed by small ones.
-    ///
-    /// - Parameters:
-    ///   - panelWork: the number of multiply-adds per panel.
-    ///   - least: the number of panels that the kernel processes together.
-    ///   - most: the maximum number of panels in a large task.
-    init(panelCount: Int, panelWork: Int, least: Int, most: Int) {
-        self.panelCount = panelCount
-        let wanted = min(most, panelCount * 3 / 8, Self.work / max(1, panelWork))
-        small = max(1, min(least, panelCount))
-        large = max(wanted / least * least, small)
-        // Leave at least one large part's worth of panels for the small parts.
-        let tail = large > small ? min(panelCount, large) : 0
-        largeCount = (panelCount - tail) / large
-    }
-
-    /// The number of tasks that one thread's share of a matmul is divided into.
-    var count: Int { largeCount + (panelCount - largeCount * large + small - 1) / small }
-
-    subscript(part: Int) -> Range<Int> {
-        let isLarge = part < largeCount
-        let begin = isLarge ? part * large : largeCount * large + (part - largeCount) * small
-        return begin..<min(panelCount, begin + (isLarge ? large : small))
     }
 }

@@ -7,11 +7,42 @@ extension ParallelFor {
     /// - Parameter rowWork: the number of elements written per row.
     func share(rowCount: Int, rowWork: Int, _ body: @Sendable (Range<Int>) -> Void) {
         // 16,384 elements take a few microseconds.
-        let perPart = max(1, (1 << 14) / max(1, rowWork))
-        guard rowCount > perPart else { return body(0..<rowCount) }
-        let partCount = (rowCount + perPart - 1) / perPart
-        run(partCount: partCount, work: rowCount * rowWork, isLocal: true) { index in
-            body(index * perPart..<min(rowCount, (index + 1) * perPart))
+        let (work, most) = (rowCount * rowWork, 1 << 14)
+        guard work > most, rowCount > 1 else { return body(0..<rowCount) }
+        let partWork = min(most, max(most / 4, work / threadCount))
+        share(rowCount, among: (work + partWork - 1) / partWork, unitWork: rowWork, body)
+    }
+
+    /// Runs `body` in parallel on up to `partCount` nearly equal ranges that cover `0..<unitCount`.
+    ///
+    /// - Parameter work: the loop's size, if the units' total would change with every step.
+    func share(
+        _ unitCount: Int, among partCount: Int, unitWork: Int, work: Int? = nil,
+        _ body: @Sendable (Range<Int>) -> Void
+    ) {
+        let count = min(unitCount, partCount)
+        run(
+            partCount: count, work: work ?? unitCount * unitWork, isLocal: true,
+            workOfPart: { (0..<unitCount).part($0, of: count).count * unitWork },
+            { body((0..<unitCount).part($0, of: count)) })
+    }
+}
+
+extension Range<Int> {
+    /// One of `partCount` nearly equal parts.
+    func part(_ index: Int, of partCount: Int) -> Range<Int> {
+        lowerBound + count * index / partCount..<lowerBound + count * (index + 1) / partCount
+    }
+
+    /// Reads the range as cells of a grid with rows of `width`, and calls `body` for each row that
+    /// it touches.
+    func forEachRow(width: Int, _ body: (_ row: Int, _ columns: Range<Int>) -> Void) {
+        var cell = lowerBound
+        while cell < upperBound {
+            let (row, column) = cell.quotientAndRemainder(dividingBy: width)
+            let end = Swift.min(width, column + upperBound - cell)
+            body(row, column..<end)
+            cell += end - column
         }
     }
 }

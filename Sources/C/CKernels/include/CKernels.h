@@ -123,23 +123,44 @@ struct bored_attention {
     size_t query_stride, row_count, group_count, key_size, value_size;
     const struct bored_page *pages;
     size_t page_size, run_size, head;
-    size_t capacity, length;  // capacity: positions that `scratch` was sized for
+    int is_quantized;  // whether the cache has 8 bits (quantized_cache.h)
+    size_t length;
     int sees_all;
     size_t window;
     float scale, cap;
     const float *sinks;  // [group_count]
-    float *scratch;      // bored_attention_scratch floats
-    float *output;       // row r, head g at r * output_stride + g * value_size
+    float *scratch;      // row r, head g at (r * group_count + g) * scratch_stride
+    size_t scratch_stride;
+    float *output;  // row r, head g at r * output_stride + g * value_size
     size_t output_stride;
     const float *biases;  // [group_count][2 * bias_reach + 1]
     size_t bias_reach, position;
 };
-void bored_attend(int level, const struct bored_attention *attention);
-/// The same over an 8-bit cache (quantized_cache.h).
-void bored_attend_quantized(int level, const struct bored_attention *attention);
-/// Scratch space required by one call of either, in floats.
-size_t bored_attention_scratch(
-    size_t row_count, size_t group_count, size_t key_size, size_t value_size, size_t capacity);
+/// The `scratch_stride` that a query needs to attend to `position_count` positions.
+size_t bored_attention_stride(size_t key_size, size_t value_size, size_t position_count);
+
+/// Takes and returns one of up to 64 slots of scratch memory. `taken` has a bit for each. There
+/// must be as many slots as threads.
+size_t bored_take_slot(uint64_t *taken, size_t count);
+void bored_return_slot(uint64_t *taken, size_t slot);
+
+/// The steps of attention, in order. Each may be called for parts of its range on several threads,
+/// but only once the step before is complete. Query i is head i % group_count of row
+/// i / group_count, and a panel is 32 dimensions of the values.
+struct bored_range {
+    size_t begin, end;
+};
+void bored_attention_begin(int level, const struct bored_attention *a);
+/// The blocks of 32 positions that any row attends to.
+struct bored_range bored_attention_blocks(const struct bored_attention *a);
+void bored_attention_score(int level, const struct bored_attention *a, struct bored_range blocks);
+void bored_attention_soften(int level, const struct bored_attention *a, struct bored_range queries);
+/// Adds the weighted values from `first_block` on to the sums of the blocks before it.
+void bored_attention_sum(
+    int level, const struct bored_attention *a, struct bored_range queries,
+    struct bored_range panels, size_t first_block);
+void bored_attention_end(
+    const struct bored_attention *a, struct bored_range queries, struct bored_range panels);
 
 /// Stores a key and a value at `position` of a run. `head` points to their KV head in that run.
 void bored_cache_append(

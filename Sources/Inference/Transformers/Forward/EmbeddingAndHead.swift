@@ -169,10 +169,12 @@ public final class EmbeddingAndHead: Sendable {
         }
         if shape.head.scale != 1 {
             kernels.scale(
-                &scratch.logits, by: shape.head.scale, count: rowCount * head.outputCount)
+                &scratch.logits, by: shape.head.scale, count: rowCount * head.outputCount,
+                pool: pool)
         }
         if let cap = shape.head.softCap {
-            kernels.softCap(&scratch.logits, cap: cap, count: rowCount * head.outputCount)
+            kernels.softCap(
+                &scratch.logits, cap: cap, count: rowCount * head.outputCount, pool: pool)
         }
     }
 }

@@ -32,9 +32,9 @@ extension Forward {
         transform(&scratch.normed, width: shape.hiddenSize, batch.rowCount, pool)
         project(weights, row, batch.rowCount, isBorrowing: isBorrowing, &scratch, pool)
         project(indexer, batch.rowCount, &scratch, pool)
-        for part in batch.parts {
-            attend(weights, indexer, layer, row, part, &scratch, pool)
-            guard row.isGated, part.outputCount > 0 else { continue }
+        for part in batch.parts { attend(weights, indexer, layer, row, part, &scratch, pool) }
+        kernels.attend(&scratch.attentions, scratch: &scratch.attention, pool: pool)
+        for part in batch.parts where row.isGated && part.outputCount > 0 {
             kernels.gate(
                 .sigmoid, rows: scratch.wide,
                 layout: RowLayout(offset: row.gate, stride: row.width).advanced(
@@ -143,9 +143,10 @@ extension Forward {
                     layer: layer, keys: scratch.wide, keyLayout: keys, values: scratch.wide,
                     valueLayout: values, rowCount: rowCount, kernels: kernels, pool: pool)
             }
-            readCache(weights, modelLayer, part, query: query, output: output, &scratch, pool)
+            listAttention(weights, modelLayer, part, query: query, output: output, &scratch)
         }
         if isPaired {
+            kernels.attend(&scratch.attentions, scratch: &scratch.attention, pool: pool)
             kernels.addPairs(
                 &scratch.inner, pairs: output,
                 into: RowLayout(stride: heads.querySize).advanced(by: part.firstOutput),
@@ -153,11 +154,11 @@ extension Forward {
         }
     }
 
-    /// Computes the attention of a request's tokens that need an output, once its KV cache holds
-    /// all of their keys and values.
-    private func readCache(
+    /// Lists the attention of a request's tokens that need an output, once its KV cache holds all
+    /// of their keys and values.
+    private func listAttention(
         _ weights: AttentionWeights, _ modelLayer: Int, _ part: Batch.Part, query: RowLayout,
-        output: RowLayout, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+        output: RowLayout, _ scratch: inout ForwardScratch
     ) {
         let cache = part.target?.cache ?? part.cache
         let cacheLayer =
@@ -168,14 +169,14 @@ extension Forward {
             let run = attentionRun(of: part, from: first, modelLayer: modelLayer)
             let doneCount = first - part.skippedCount
             rule.seesAhead = run.seesAhead
-            kernels.attend(
+            let attention = PreparedAttention(
                 query: scratch.wide, queryLayout: query.advanced(by: part.firstKeptRow + doneCount),
                 rowCount: run.end - first, queryHeadCount: shape.attention.headCount,
                 cache: cache.keyValues, layer: cacheLayer - cache.layers.lower,
                 positionCount: part.target?.positionCount ?? cache.positionCount + run.end,
-                rule: rule, sinks: weights.sinks,
-                biases: weights.positionBiases, scratch: &scratch.attention, into: &scratch.inner,
-                outputLayout: output.advanced(by: doneCount), pool: pool)
+                rule: rule, sinks: weights.sinks, biases: weights.positionBiases,
+                into: &scratch.inner, outputLayout: output.advanced(by: doneCount))
+            scratch.attentions.append(attention)
             first = run.end
         }
     }

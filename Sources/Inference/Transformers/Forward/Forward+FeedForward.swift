@@ -139,7 +139,8 @@ extension Forward {
                 rowCount: rowCount, into: &scratch.inner, pool: pool)
         }
         if let limit = shape.feedForward.limit {
-            kernels.limit(gateAndUp: &scratch.wide, width: width, rowCount: rowCount, to: limit)
+            kernels.limit(
+                gateAndUp: &scratch.wide, width: width, rowCount: rowCount, to: limit, pool: pool)
         }
         kernels.gate(
             shape.feedForward.activation, gateAndUp: scratch.wide, width: width, rowCount: rowCount,

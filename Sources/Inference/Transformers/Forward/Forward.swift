@@ -153,18 +153,20 @@ public struct Forward: Sendable {
             let outputs = Batch(
                 segments: batch, rowCount: rowCount, isNarrow: isNarrow && block > lastMixing)
             addFeatures(block / 2 - 1, to: &hidden, outputs)
-            round(&hidden, batch, isNarrow: outputs.isNarrow)
+            round(&hidden, batch, isNarrow: outputs.isNarrow, pool)
         }
     }
 
     /// Rounds each request's activations to its activation format at the end of a layer.
-    private func round(_ hidden: inout FloatBuffer, _ batch: [Segment], isNarrow: Bool) {
+    private func round(
+        _ hidden: inout FloatBuffer, _ batch: [Segment], isNarrow: Bool, _ pool: some ParallelFor
+    ) {
         var first = 0
         for segment in batch {
             let end = first + (isNarrow ? segment.outputRowCount : segment.rowCount)
             kernels.round(
                 &hidden, rows: first..<end, width: shape.residualSize,
-                to: segment.cache.precision.activations)
+                to: segment.cache.precision.activations, pool: pool)
             first = end
         }
     }
@@ -223,7 +225,9 @@ public struct Forward: Sendable {
         if let layerInput = weights.layerInput, let lower = batch.first?.cache.layers.lower {
             addLayerInput(layerInput, lower + layer, rowCount, to: &hidden, &scratch, pool)
         }
-        if weights.scale != 1 { kernels.scale(&hidden, by: weights.scale, count: count) }
+        if weights.scale != 1 {
+            kernels.scale(&hidden, by: weights.scale, count: count, pool: pool)
+        }
     }
 
     /// Runs a layer's attention or its recurrent alternative, and writes the result to
@@ -298,7 +302,7 @@ public struct Forward: Sendable {
     ) {
         let count = rowCount * shape.hiddenSize
         if shape.residualScale != 1 {
-            kernels.scale(&scratch.branch, by: shape.residualScale, count: count)
+            kernels.scale(&scratch.branch, by: shape.residualScale, count: count, pool: pool)
         }
         guard shape.hyperConnections == nil else {
             return scratch.streams.add(scratch.branch, rowCount, to: &hidden, kernels, pool)

@@ -22,6 +22,7 @@ public struct ForwardScratch: ~Copyable {
     /// A recurrent layer's decays, and its update strengths or step sizes, for each token.
     var rates: FloatBuffer
     var attention = FloatBuffer(count: 0)
+    var attentions: AttentionList
     var product: ProductScratch
     /// A reusable list of small matmuls, one per expert or attention head, that run as one batch.
     var products: ProductList
@@ -80,6 +81,7 @@ public struct ForwardScratch: ~Copyable {
             rowCount: rowCount, inputCount: max(shape.hiddenSize, widths.inputs),
             twoTermOutputCount: shape.termCount == 1
                 ? nil : max(shape.hiddenSize, widest, experts.count))
+        attentions = AttentionList(capacity: rowCountMaximum)
         // Each expert may need separate gate and up matmuls.
         products = ProductList(capacity: max(2 * experts.count, shape.attention.headCount))
     }
