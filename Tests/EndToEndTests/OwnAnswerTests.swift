@@ -34,6 +34,10 @@ import Testing
         #expect(answer.code == 0, "\(answer.output)")
         let alone = try mesh.run(Self.question + ["--alone", "--data", mesh.clientData])
         #expect(answer.field("ids") != nil && answer.field("ids") == alone.field("ids"))
+        // The node has sampled the tokens too, so that no step waited for the command.
+        let counters = try mesh.run(["counters", "--json", "--data", mesh.data(0)])
+        #expect(
+            counters.field("tokensGenerated").flatMap { Int($0) } ?? 0 > 0, "\(counters.output)")
     }
 
     @Test func `by the gateway, too, which names the models that it can ask`() throws {

@@ -579,7 +579,7 @@ extension DistributedGeneration {
     private func placeOrder(_ request: RequestID, on loop: inout NodeLoop) -> Bool {
         guard order == nil else { return true }
         guard inFlight.isEmpty, waiting == nil, pace == .zero, privateLayers == nil,
-            let stage = answer.chain.first?.node, stage != loop.node.id, stage != localNode,
+            let stage = answer.chain.first?.node, stage != loop.node.id,
             let next = orderPolicy?.order(
                 for: generation, as: request, on: stage, isBackground: isBackground, loop.node,
                 constraints: { constraints })

@@ -22,6 +22,7 @@ final class OrderedResponse: @unchecked Sendable {
     /// Nil while the model's embedding and output head are being read from the store.
     var head: LoadedHead?
     var isHalted = false
+    private var hasStepped = false
     private var hasSampled = false
 
     /// Throws if an order does not suit the model.
@@ -55,12 +56,13 @@ final class OrderedResponse: @unchecked Sendable {
 
     /// Embeds the tokens of the next step. Returns nil if the response can't go on here.
     ///
-    /// - Parameters:
-    ///   - requestCount: the number of requests that share the engine.
-    ///   - isLarge: whether a prompt should take few large steps.
-    func nextStep(requestCount: Int, isLarge: Bool, clock: @escaping () -> Instant) -> Step? {
+    /// - Parameter requestCount: the number of requests that share the engine.
+    func nextStep(requestCount: Int, hasExperts: Bool, clock: @escaping () -> Instant) -> Step? {
         guard let head, !isHalted else { return nil }
-        generation.largeStepRowCount = isLarge ? Limits.rowsPerStep : nil
+        let large = hasExperts ? Limits.rowsPerStep : EngineSettings.lonePromptRowCount
+        // The entry may be about to move a long prompt to several computers.
+        let mayMove = !exchange(&hasStepped, with: true) && tokenCount - position > 2 * large
+        generation.largeStepRowCount = requestCount == 1 && !mayMove ? large : nil
         generation.draftConditions.requestCount = Double(requestCount)
         let new = expectedIDs.isEmpty ? [] : generation.ids.dropFirst(expectedIDs.startIndex)
         expectedIDs = expectedIDs.starts(with: new) ? expectedIDs.dropFirst(new.count) : []

@@ -114,11 +114,9 @@ extension StageEngine {
     }
 
     private func queueStep(of cache: RequestCache, _ state: inout State) -> Bool {
-        let count = state.caches.count
-        let isLarge = count == 1 && cache.hasExperts
-        guard
-            let step = cache.response?.nextStep(requestCount: count, isLarge: isLarge, clock: clock)
-        else { return false }
+        let step = cache.response?.nextStep(
+            requestCount: state.caches.count, hasExperts: cache.hasExperts, clock: clock)
+        guard let step else { return false }
         state.following.append(step)
         return true
     }
