@@ -31,6 +31,12 @@ import TextGeneration
         #expect((moves.takeReturn(from: [], readCount: 3_000) == nil) == isUndone)
     }
 
+    @Test func `keeps a move that has lost only the last block's start`() {
+        var moves = ChainMoves(isKept: true)
+        moves.move(from: [], to: slower, readCount: 1_000, leftCount: 200)
+        #expect(moves.takeFallback(restoredCount: 896) == nil)
+    }
+
     @Test func `moves back only once the response is long enough`() {
         var moves = ChainMoves(isKept: true)
         moves.move(from: [], to: ReadingChain([], returnCount: 50), readCount: 0, leftCount: 2_000)

@@ -15,7 +15,9 @@ import Wire
     {
         var found: ReadingChain?
         for _ in 0..<10 {
-            home.network.act(client) { found = $0.readingChain(for: request, at: $1, into: &$2) }
+            home.network.act(client) {
+                found = $0.readingChain(for: request, readCount: 0, at: $1, into: &$2)
+            }
             home.network.run(for: .seconds(1))
         }
         return found
@@ -63,6 +65,14 @@ import Wire
         home.network.run(for: .minutes(11))
         let better = try #require(readingChain(home, client, home.open(client, load: load)))
         #expect(better.stages.count == 3 && home.loaded() == [6, 2, 2, 0])
+    }
+
+    @Test(arguments: [(200, true), (40, false)])
+    func `is shared by slow computers if it has a few steps`(tokenCount: Int, isShared: Bool) {
+        let home = SmallFleet([9, 9])
+        let client = home.addClient()
+        let request = home.open(client, load: RequestLoad(promptTokenCount: tokenCount))
+        #expect((readingChain(home, client, request) != nil) == isShared)
     }
 
     @Test func `is not shared with a computer whose results would be computed again`() {

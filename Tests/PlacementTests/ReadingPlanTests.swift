@@ -14,6 +14,10 @@ import Wire
         var room = 12
         var speed = 100
         var roundTripMilliseconds = 0
+        /// The tokens that are left to read, those before them, and a layer's time for a token.
+        var leftCount = 8_000
+        var readCount = 0
+        var layerMilliseconds = 1
         /// The layers that the helper is to load, and those that it reads at once.
         var share: Range<Int>?
         var read: Range<Int>?
@@ -33,6 +37,20 @@ import Wire
         Row(
             testDescription: "a response leaves a slow link", loaded: 0..<6,
             roundTripMilliseconds: 20, read: 0..<6, movesBack: true),
+        Row(testDescription: "a second is not saved", loaded: 0..<6, leftCount: 1_200),
+        Row(testDescription: "nor is it worth loading for", leftCount: 1_200),
+        Row(
+            testDescription: "slow computers share a short prompt", loaded: 0..<6, leftCount: 200,
+            layerMilliseconds: 10, read: 0..<6),
+        Row(
+            testDescription: "they load for one too", leftCount: 200, layerMilliseconds: 10,
+            share: 0..<6),
+        Row(
+            testDescription: "a cable copies a long history", loaded: 0..<6, leftCount: 200,
+            readCount: 8_192, layerMilliseconds: 10, read: 0..<6),
+        Row(
+            testDescription: "Wi-Fi takes too long for that", loaded: 0..<6,
+            roundTripMilliseconds: 3, leftCount: 200, readCount: 8_192, layerMilliseconds: 10),
     ]
 
     private let ids = [1, 2].map { NodeID(Bytes32(Array(repeating: $0, count: 32))) }
@@ -41,14 +59,18 @@ import Wire
         let size: UInt64 = 1_000_000
         let computers = zip(ids, [100, row.speed]).map { id, speed in
             var capacity = Capacity(for: Digest(.zero))
-            capacity.weightsPerSecond = UInt64(speed) * 10 * size
+            capacity.weightsPerSecond = UInt64(speed * 10 / row.layerMilliseconds) * size
             capacity.freeByteCount = UInt64(row.room) * size
             capacity.diskByteCount = .max
             return LayoutComputer(id, capacity)
         }
         let layers = LayerRange(0, 12)
         let needs = LayerNeeds(byteCount: size, weightCount: size, cacheByteCount: size)
+        let prompt = ReadingPlan.Prompt(
+            tokenCount: row.readCount + row.leftCount, readCount: row.readCount, repeatedCount: 0,
+            speedup: 8)
         return ReadingPlan(
+            for: prompt,
             chain: [ChainStage(id: ids[0], layers: layers)], client: NodeID(.zero),
             localNode: ids[0], computers: computers, layers: layers,
             needs: Array(repeating: needs, count: 12)

@@ -32,7 +32,7 @@ package struct ChainMoves: Sendable {
         from chain: [StageAssignment], to next: ReadingChain, readCount: Int, leftCount: Int
     ) {
         count += 1
-        fallback = (chain, readCount - leftCount / 4)
+        fallback = (chain, readCount - max(leftCount / 4, readCount % Limits.blockPositionCount))
         if let count = next.returnCount, isKept {
             generatingChain = generatingChain ?? (chain, readCount + leftCount + count)
         }

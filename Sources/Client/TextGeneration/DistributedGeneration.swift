@@ -684,7 +684,9 @@ extension DistributedGeneration {
             return moves?.takeReturn(from: answer.chain, readCount: read)
         }
         guard moves?.takeLook(readCount: read, leftCount: left, at: now) == true,
-            let next = loop.with({ $0.readingChain(for: request, at: $1, into: &$2) })
+            let next = loop.with({
+                $0.readingChain(for: request, readCount: read, at: $1, into: &$2)
+            })
         else { return nil }
         moves?.move(from: answer.chain, to: next, readCount: read, leftCount: left)
         return next.stages

@@ -20,6 +20,21 @@ public struct ReadingPlan: Hashable, Sendable {
         }
     }
 
+    /// How far a prompt has been read.
+    public struct Prompt: Sendable {
+        let tokenCount: Int
+        let readCount: Int
+        /// The tokens that another chain would read again.
+        let repeatedCount: Int
+        /// How many of its tokens a computer reads in the time that it generates one.
+        let speedup: Int
+
+        public init(tokenCount: Int, readCount: Int, repeatedCount: Int, speedup: Int) {
+            (self.tokenCount, self.readCount) = (tokenCount, min(readCount, tokenCount))
+            (self.repeatedCount, self.speedup) = (repeatedCount, speedup)
+        }
+    }
+
     private typealias Reader = PromptPipeline.Reader
 
     /// The computers that may read, by what they would have to load first.
@@ -31,8 +46,12 @@ public struct ReadingPlan: Hashable, Sendable {
         var wider: [Reader] = []
     }
 
-    /// The least gain in speed for which a request changes its chain.
+    /// The least gain in speed, and in seconds, for which a request changes its chain.
     private static let worthwhileGain = 1.15
+    private static let worthwhileSeconds = 1.0
+    /// The most that copying the KV cache counts against a chain. A computer that has read earlier
+    /// turns of a conversation has most of it already.
+    private static let copySecondsMaximum = 10.0
 
     /// The layers that computers should load, or nil if none would make reading faster.
     public private(set) var shares: [ChainStage]?
@@ -45,8 +64,9 @@ public struct ReadingPlan: Hashable, Sendable {
     ///   - layers: The layers that the request needs a chain for.
     ///   - needs: Those of each of the model's layers, with the KV cache of the prompt.
     public init(
-        chain given: [ChainStage], client: NodeID, localNode: NodeID?, computers: [LayoutComputer],
-        layers: LayerRange, needs: [LayerNeeds], status: (NodeID) -> Status
+        for prompt: Prompt, chain given: [ChainStage], client: NodeID, localNode: NodeID?,
+        computers: [LayoutComputer], layers: LayerRange, needs: [LayerNeeds],
+        status: (NodeID) -> Status
     ) {
         var current = given
         // A client and its node have the same cores.
@@ -60,8 +80,15 @@ public struct ReadingPlan: Hashable, Sendable {
             return
         }
         let pipeline = PromptPipeline(layerCount: needs.count, readers: readers.holders)
-        shares = Self.shares(of: readers, beside: pipeline, current, layerCount: needs.count)
-        guard let pipeline, pipeline.gain(over: current) >= Self.worthwhileGain else { return }
+        func pays(_ next: PromptPipeline, insteadOf chain: [ChainStage]) -> Bool {
+            let readShare = Double(prompt.readCount) / Double(max(1, prompt.tokenCount))
+            let copy = readShare * Self.copyTime(from: chain, to: next.stages, needs, status)
+            return next.gain(over: chain) >= Self.worthwhileGain
+                && Self.secondsSaved(by: next, insteadOf: chain, for: prompt)
+                    >= Self.worthwhileSeconds + min(copy, Self.copySecondsMaximum)
+        }
+        shares = Self.shares(of: readers, beside: pipeline, current, layerCount: needs.count, pays)
+        guard let pipeline, pays(pipeline, insteadOf: current) else { return }
         chain = pipeline.stages
         returnCount = Self.returnCount(from: pipeline, to: current, needs, status)
     }
@@ -105,7 +132,7 @@ public struct ReadingPlan: Hashable, Sendable {
 
     private static func shares(
         of readers: Readers, beside pipeline: PromptPipeline?, _ chain: [ChainStage],
-        layerCount: Int
+        layerCount: Int, _ pays: (PromptPipeline, _ insteadOf: [ChainStage]) -> Bool
     ) -> [ChainStage]? {
         // A share in the middle of the model is of no use once its neighbor has left.
         let used = (chain + (pipeline?.stages ?? [])).map(\.id)
@@ -115,11 +142,38 @@ public struct ReadingPlan: Hashable, Sendable {
         // The last stage has the least to do, so it stays with the computer that has the model.
         guard !recruits.isEmpty,
             let best = PromptPipeline(layerCount: layerCount, readers: recruits + others),
-            best.gain(over: pipeline?.stages ?? chain) >= worthwhileGain
+            pays(best, pipeline?.stages ?? chain)
         else { return nil }
         return best.stages.filter { stage in readers.spares.contains { $0.id == stage.id } }
             + stranded.filter { reader in best.stages.contains { $0.id == reader.id } }
             .map { ChainStage(id: $0.id, layers: $0.layers) }
+    }
+
+    private static func secondsSaved(
+        by pipeline: PromptPipeline, insteadOf chain: [ChainStage], for prompt: Prompt
+    ) -> Double {
+        func seconds(_ stages: [ChainStage], tokenCount: Int) -> Double {
+            // The last stage starts once the first step has passed through the others.
+            let count = tokenCount + (stages.count - 1) * Limits.promptStepRowCount
+            return (pipeline.times(of: stages).max() ?? 0) * Double(count) / Double(prompt.speedup)
+        }
+        let leftCount = prompt.tokenCount - prompt.readCount
+        return seconds(chain, tokenCount: leftCount)
+            - seconds(pipeline.stages, tokenCount: leftCount + prompt.repeatedCount)
+    }
+
+    /// The seconds that another chain takes to fetch the KV cache of the whole prompt.
+    private static func copyTime(
+        from chain: [ChainStage], to next: [ChainStage], _ needs: [LayerNeeds],
+        _ status: (NodeID) -> Status
+    ) -> Double {
+        let moved = next.flatMap { stage in
+            let kept = chain.first { $0.id == stage.id }?.layers
+            return stage.layers.range.filter { kept?.contains($0) != true }
+        }
+        // Local links' rates are not measured, but only a cable responds within a millisecond.
+        let isCable = (chain + next).allSatisfy { status($0.id).roundTrip < .milliseconds(1) }
+        return moved.reduce(0) { $0 + Double(needs[$1].cacheByteCount) } / (isCable ? 100e6 : 5e6)
     }
 
     /// Nobody knows how long a response will be. So it moves back once the slower chain has cost it
@@ -128,22 +182,13 @@ public struct ReadingPlan: Hashable, Sendable {
         from pipeline: PromptPipeline, to chain: [ChainStage], _ needs: [LayerNeeds],
         _ status: (NodeID) -> Status
     ) -> Int? {
-        func roundTrips(_ chain: [ChainStage]) -> [Double] {
-            chain.map { status($0.id).roundTrip.seconds }
-        }
         func tokenTime(_ chain: [ChainStage]) -> Double {
-            (pipeline.times(of: chain) + roundTrips(chain)).reduce(0, +)
+            (pipeline.times(of: chain) + chain.map { status($0.id).roundTrip.seconds }).reduce(0, +)
         }
         let slow = tokenTime(pipeline.stages)
         let fast = tokenTime(chain)
         guard slow > fast * worthwhileGain else { return nil }
-        let moved = chain.flatMap { stage in
-            let kept = pipeline.stages.first { $0.id == stage.id }?.layers
-            return stage.layers.range.filter { kept?.contains($0) != true }
-        }
-        // Local links' rates are not measured, but only a cable responds within a millisecond.
-        let rate = roundTrips(chain + pipeline.stages).allSatisfy { $0 < 0.001 } ? 100e6 : 5e6
-        let copyTime = moved.reduce(0) { $0 + Double(needs[$1].cacheByteCount) } / rate
+        let copyTime = copyTime(from: pipeline.stages, to: chain, needs, status)
         return Int(min(copyTime / (slow - fast), Double(Limits.positionCount)))
     }
 }

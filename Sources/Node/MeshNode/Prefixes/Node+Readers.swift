@@ -11,10 +11,10 @@ internal import Wire
 /// Lets a household's idle computers share a long prompt.
 extension Node {
     /// Looks for a better chain for a long prompt among the loaded layers, and has idle computers
-    /// load a share, so that a later call finds more.
-    public mutating func readingChain(for id: RequestID, at now: Instant, into outbox: inout Outbox)
-        -> ReadingChain?
-    {
+    /// load a share, so that a later call finds more. `readCount` tokens are in the KV cache.
+    public mutating func readingChain(
+        for id: RequestID, readCount: Int, at now: Instant, into outbox: inout Outbox
+    ) -> ReadingChain? {
         defer { settle(at: now, into: &outbox) }
         guard surveyReaders(for: id, at: now), let request = router[id],
             let manifest = manifest(request.model)?.manifest
@@ -25,7 +25,8 @@ extension Node {
         let candidates = planner(for: request, at: now).candidates()
         let local = request.load.localNode
         let plan = ReadingPlan(
-            chain: chain, client: self.id, localNode: local,
+            for: ReadingPlan.Prompt(request.load, readCount: readCount), chain: chain,
+            client: self.id, localNode: local,
             computers: layoutComputers(for: request.model, localNode: local, at: now),
             layers: request.layers,
             needs: settings.needs(of: manifest, positionCount: request.load.promptTokenCount)
@@ -53,9 +54,8 @@ extension Node {
         guard let request = router[id],
             request.load.promptTokenCount >= ReadingChain.leastTokenCount,
             !request.needsStages, !request.isLocal, request.allowedPeers == nil,
-            router.ids.count == 1,
-            hasLayouts(request.model), settings.trust.privateLayerCount == 0,
-            let nodes = layoutNodes(for: request.model, at: now)
+            router.ids.count == 1, hasLayouts(request.model), settings.trust.privateLayerCount == 0,
+            let nodes = layoutNodes(for: request.model, at: now), nodes != [request.load.localNode]
         else { return false }
         if capacities.isDue(request.model, isWaiting: false, at: now) {
             ask(nodes, about: request.model, isWaiting: false, at: now)
