@@ -134,6 +134,17 @@ static void quantized_products(int level) {
     }
 }
 
+static void attend(int level, const struct bored_attention *a) {
+    const struct bored_range queries = {0, a->row_count * a->group_count};
+    const struct bored_range panels = {0, (a->value_size + 31) / 32};
+    const struct bored_range blocks = bored_attention_blocks(a);
+    bored_attention_begin(level, a);
+    bored_attention_score(level, a, blocks);
+    bored_attention_soften(level, a, queries);
+    bored_attention_sum(level, a, queries, panels, blocks.begin);
+    bored_attention_end(a, queries, panels);
+}
+
 static void attention(int level) {
     for (int round = 0; round < 20; round++) {
         size_t rows = 1 + next() % 8, groups = 1 + next() % 5, size = 1 + next() % 80;
@@ -141,8 +152,8 @@ static void attention(int level) {
         size_t before = next() % 100, capacity = 128, output_count = rows * groups * value_size;
         float *key = numbers(size * 108), *value = numbers(value_size * 108);
         float *query = numbers(rows * groups * size), *output = numbers(output_count);
-        size_t scratch_bytes =
-            4 * bored_attention_scratch(rows, groups, size, value_size, capacity);
+        size_t stride = bored_attention_stride(size, value_size, capacity);
+        size_t scratch_bytes = 4 * rows * groups * stride;
         float *scratch = bored_allocate(scratch_bytes);
         size_t page_bytes = (size + padded) * capacity * 2;
         uint16_t *run = bored_allocate(page_bytes);
@@ -153,13 +164,13 @@ static void attention(int level) {
         struct bored_attention a = {
             .query = query, .query_stride = groups * size, .row_count = rows,
             .group_count = groups, .key_size = size, .value_size = value_size, .pages = pages,
-            .page_size = capacity, .run_size = capacity, .capacity = capacity, .length = before + 1,
+            .page_size = capacity, .run_size = capacity, .length = before + 1,
             .window = round % 3 ? 0 : 1 + next() % 60, .scale = 0.25f,
             .cap = round % 2 ? 0.0f : 2.0f, .sinks = round % 5 ? NULL : value, .scratch = scratch,
-            .output = output, .output_stride = groups * value_size,
+            .scratch_stride = stride, .output = output, .output_stride = groups * value_size,
             .biases = round % 7 ? NULL : key, .bias_reach = 9, .position = before,
         };
-        bored_attend(level, &a);
+        attend(level, &a);
         absorb(output, output_count * 4);
         size_t quantized_bytes =
             ((size + 31) / 32 * BORED_KEY_BLOCK + 1 + padded / 2) * capacity * 2;
@@ -169,7 +180,8 @@ static void attention(int level) {
                 level, &(struct bored_quantized_place){quantized, i, capacity, size, value_size},
                 key + i * size, value + i * value_size);
         pages[0].run = quantized;
-        bored_attend_quantized(level, &a);
+        a.is_quantized = 1;
+        attend(level, &a);
         absorb(output, output_count * 4);
         bored_free(quantized, quantized_bytes);
         bored_free(key, size * 108 * 4);
