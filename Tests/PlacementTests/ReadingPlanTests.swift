@@ -15,7 +15,7 @@ import Wire
         var speed = 100
         var roundTripMilliseconds = 0
         /// The tokens that are left to read, those before them, and a layer's time for a token.
-        var leftCount = 8_000
+        var leftCount = 1_200
         var readCount = 0
         var layerMilliseconds = 1
         /// The layers that the helper is to load, and those that it reads at once.
@@ -37,8 +37,8 @@ import Wire
         Row(
             testDescription: "a response leaves a slow link", loaded: 0..<6,
             roundTripMilliseconds: 20, read: 0..<6, movesBack: true),
-        Row(testDescription: "a second is not saved", loaded: 0..<6, leftCount: 1_200),
-        Row(testDescription: "nor is it worth loading for", leftCount: 1_200),
+        Row(testDescription: "a second is not saved", loaded: 0..<6, leftCount: 1_000),
+        Row(testDescription: "nor is it worth loading for", leftCount: 1_000),
         Row(
             testDescription: "slow computers share a short prompt", loaded: 0..<6, leftCount: 200,
             layerMilliseconds: 10, read: 0..<6),

@@ -49,6 +49,9 @@ public struct ReadingPlan: Hashable, Sendable {
     /// The least gain in speed, and in seconds, for which a request changes its chain.
     private static let worthwhileGain = 1.15
     private static let worthwhileSeconds = 1.0
+    /// Seconds are estimated from the speed of generating, which can make a prompt look several
+    /// times as fast as it is. So many tokens are therefore split whatever the estimate.
+    private static let longTokenCount = 1_024
     /// The most that copying the KV cache counts against a chain. A computer that has read earlier
     /// turns of a conversation has most of it already.
     private static let copySecondsMaximum = 10.0
@@ -83,8 +86,9 @@ public struct ReadingPlan: Hashable, Sendable {
         func pays(_ next: PromptPipeline, insteadOf chain: [ChainStage]) -> Bool {
             let readShare = Double(prompt.readCount) / Double(max(1, prompt.tokenCount))
             let copy = readShare * Self.copyTime(from: chain, to: next.stages, needs, status)
-            return next.gain(over: chain) >= Self.worthwhileGain
-                && Self.secondsSaved(by: next, insteadOf: chain, for: prompt)
+            guard next.gain(over: chain) >= Self.worthwhileGain else { return false }
+            return prompt.tokenCount - prompt.readCount >= Self.longTokenCount
+                || Self.secondsSaved(by: next, insteadOf: chain, for: prompt)
                     >= Self.worthwhileSeconds + min(copy, Self.copySecondsMaximum)
         }
         shares = Self.shares(of: readers, beside: pipeline, current, layerCount: needs.count, pays)
