@@ -80,7 +80,7 @@ private final class CountingPool: ParallelFor {
 private enum PublishedShapes {
     static let file = "published-shapes.json"
 
-    /// Writes the file anew first, if `BORED_PUBLISHED` is the directory of `published.py --keep`.
+    /// Regenerates the file first, if `BORED_PUBLISHED` is the directory of `published.py --keep`.
     static func names() throws -> [String] {
         if let root = ProcessInfo.processInfo.environment["BORED_PUBLISHED"] { try write(root) }
         return try ByteVectors(file).table.keys.sorted()
