@@ -72,6 +72,13 @@ import Transformers
         #expect(chain.members[1].engine.counters.batchesRun <= 60 - wrongIndex + 14)
     }
 
+    @Test func `reads a short prompt in one pass over its weights`() throws {
+        let (chain, _) = try Self.chain("granite", holderCount: 1)
+        let settings = try Self.settings(tokenCount: 1)
+        #expect(try chain.answer(to: Array(Self.prompt[..<30]), settings: settings).count == 1)
+        #expect(chain.members[1].engine.counters.batchesRun == 1)
+    }
+
     @Test(arguments: ["granite", "qwen35"])
     func `stops by itself, sends only tokens, and reuses its prefix cache`(name: String) throws {
         let (chain, model) = try Self.chain(name, holderCount: 1, keepTime: .seconds(600))

@@ -32,6 +32,8 @@ final class OrderedResponse: @unchecked Sendable {
             orderedWith: order.sampling, constraints, stopIDs: order.stopIDs,
             tokenCount: end - order.promptCount)
         settings.fitSteps(toHiddenSize: shape.rowSize)
+        // Short last steps help a chain of stages, and let a recurrent state be rewound.
+        if !shape.hasRecurrentState { settings.lastStepRowCount = .max }
         generation = try Generation(
             promptIDs: Array(order.ids[..<order.promptCount]), settings: settings,
             vocabularySize: shape.vocabularySize, contextLength: end)

@@ -83,7 +83,7 @@ public struct Generation: Sendable {
     /// The maximum number of prompt tokens in each upcoming step. Affects speed but never the
     /// output.
     public var stepRowLimit = Int.max
-    /// The size of the steps of a prompt but its last, if it is not left to the settings.
+    /// The size of a prompt's steps before any short last one, if it is not left to the settings.
     public var largeStepRowCount: Int?
     /// The number of tokens drafted, and how many of them were accepted.
     public var draftedCount: Int { speculation.draftedCount }
@@ -170,8 +170,8 @@ public struct Generation: Sendable {
         let start = issuedCount
         var count = settings.rowCount(left: ids.count - start, limit: stepRowLimit)
         if let largeStepRowCount {
-            count = max(
-                count, min(largeStepRowCount, ids.count - start - Limits.promptLastStepRowCount))
+            let lastCount = settings.lastStepRowCount == .max ? 0 : settings.lastStepRowCount
+            count = max(count, min(largeStepRowCount, ids.count - start - lastCount))
         }
         let foretellsPrompt =
             settings.keepsPromptLikelihoods && start < promptCount - 1
