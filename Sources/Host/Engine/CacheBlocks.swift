@@ -3,6 +3,7 @@ import Pipelines
 import Platform
 import Primitives
 import Store
+import Synchronization
 import Transformers
 
 /// One request's files in the disk cache: for each block of positions, one for each layer.
@@ -73,14 +74,9 @@ struct CacheBlocks {
     // MARK: saving
 
     /// Saves the blocks that have become complete, and marks those on disk as used.
-    mutating func save(_ cache: RequestKVCache) {
+    mutating func save(_ cache: RequestKVCache, pool: ThreadPool) {
         while !isRefused, savedCount < min(cache.positionCount / Self.size, secrets.count - 1) {
-            let (block, start) = (savedCount, savedCount * Self.size)
-            isRefused = !parts.allSatisfy { part in
-                keep(file(.keyValues, layer: part.layer, block: block), block) {
-                    cache.bytes(of: part, at: start..<start + Self.size)
-                }
-            }
+            isRefused = !keepKeyValues(of: cache, block: savedCount, pool)
             savedCount += 1
         }
         for copy in stateCopies where !isRefused && copy.position <= savedCount * Self.size {
@@ -126,6 +122,26 @@ struct CacheBlocks {
         if stateCopies.count > 1, stateCopies[1].position + Self.promptEndCount <= position {
             stateCopies.removeFirst()
         }
+    }
+
+    /// Encrypting a block takes several percent of the time that computing it does, so the pool's
+    /// threads share its layers.
+    private func keepKeyValues(of cache: RequestKVCache, block: Int, _ pool: ThreadPool) -> Bool {
+        // The threads only read it.
+        nonisolated(unsafe) let cache = cache
+        @Sendable func keepLayer(_ index: Int) -> Bool {
+            let (part, start) = (parts[index], block * Self.size)
+            return keep(file(.keyValues, layer: part.layer, block: block), block) {
+                unsafe cache.bytes(of: part, at: start..<start + Self.size)
+            }
+        }
+        let keptCount = Atomic(0)
+        pool.run(partCount: parts.count) { index in
+            if keepLayer(index) { keptCount.add(1, ordering: .relaxed) }
+        }
+        // A pool that is giving way to the computer's owner has skipped some.
+        return keptCount.load(ordering: .relaxed) == parts.count
+            || parts.indices.allSatisfy(keepLayer)
     }
 
     private func keep(_ file: BlockFile, _ block: Int, _ bytes: () -> [UInt8]) -> Bool {

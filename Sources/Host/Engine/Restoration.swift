@@ -118,7 +118,7 @@ extension StageEngine.RequestCache {
         restoration = nil
     }
 
-    func saveBlocks() { if allowsPrefixCache { blocks?.save(kvCache) } }
+    func saveBlocks(pool: ThreadPool) { if allowsPrefixCache { blocks?.save(kvCache, pool: pool) } }
 
     /// Copies the recurrent state at the end of a block that the last batch has completed.
     func copyState(withinLast rowCount: Int, pool: ThreadPool) {

@@ -448,7 +448,7 @@ extension StageEngine {
                 let loaded = state.models[cache.model]
             {
                 cache.publishRest()
-                cache.saveBlocks()
+                cache.saveBlocks(pool: pool)
                 let isUnsaved = cache.blocks?.isRefused == true
                 let until = clock() + (isUnsaved ? EngineSettings.unsavedKeepTime : cache.keepTime)
                 let others = loaded.layers.range.filter { !cache.kvCache.layers.contains($0) }
@@ -707,7 +707,7 @@ extension StageEngine {
         keepStates(parts, &state)
         for (part, cache) in zip(parts, caches) {
             cache.copyState(withinLast: part.rowCount, pool: pool)
-            cache.saveBlocks()
+            cache.saveBlocks(pool: pool)
         }
         let isShort = parts.allSatisfy { state.queue.entries[$0.index].isShort }
         let group = state.queue.entries[parts[0].index].group
