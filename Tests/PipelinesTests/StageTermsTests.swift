@@ -130,6 +130,19 @@ struct StageTermsTests {
         #expect(queue.nextBatch().map { [$0.index, $0.rowCount] } == [[1, 48]])
     }
 
+    @Test(arguments: [(72, [1, 32, 32, 16]), (256, [1, 32, 32, 32, 32, 32, 32, 32, 31])])
+    func `prompts fill a batch to its size`(size: Int, expected: [Int]) {
+        var queue = StepQueue()
+        queue.fillRowCount = size
+        for number in 0..<12 {
+            let id = RequestID(entry: entryKeys.id, number: UInt64(number))
+            let step = Step(
+                request: id, index: 0, position: 0, rowCount: number == 5 ? 1 : 32, rows: [])
+            queue.add(step, group: group, place: place(isBackground: true), isOrdered: true)
+        }
+        #expect(queue.nextBatch().map(\.rowCount) == expected)
+    }
+
     @Test func `only a dense model's prompt on a shared chain takes chunks beside other batches`() {
         func rowCount(
             isWhole: Bool = false, loadLimit: Int? = 8, hasExperts: Bool = false, beside: Int = 1

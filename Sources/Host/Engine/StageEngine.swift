@@ -640,14 +640,18 @@ extension StageEngine {
             step, output: entry.output, microseconds: UInt32(clamping: entry.microseconds))
     }
 
-    /// Nobody waits for a single request's large batch, in which each expert serves more tokens.
-    private func partRowCount(_ state: State) -> Int {
-        let isLarge = state.caches.count == 1 && state.caches.values[0].hasExperts
+    /// In a large batch, each expert serves more tokens. Nobody waits for one if there is a single
+    /// request, or if all are background orders.
+    private func fillRowCount(_ state: State) -> Int {
+        let isLarge = state.caches.values.allSatisfy { cache in
+            let isFiller = cache.place.isBackground && cache.response != nil
+            return cache.hasExperts && (isFiller || state.caches.count == 1)
+        }
         return isLarge ? Limits.rowsPerStep : PipelineSettings.batchFillRowCount
     }
 
     private func runBatch(_ state: inout State, shortLimit: Int) -> [StageResult] {
-        state.queue.partRowCount = partRowCount(state)
+        state.queue.fillRowCount = fillRowCount(state)
         let parts = state.queue.nextBatch(shortLimit: shortLimit, at: clock())
         let caches = parts.compactMap { state.caches[state.queue.entries[$0.index].step.request] }
         guard let lead = caches.first else { return [] }

@@ -98,8 +98,8 @@ package struct StepQueue: Sendable {
     private var requestCount = 0
     private var fillerShare = FillerShare()
     private var lastBatch: FillerShare.Batch?
-    /// The most tokens of one long step in a batch.
-    package var partRowCount = PipelineSettings.batchFillRowCount
+    /// The size to which long steps fill a batch.
+    package var fillRowCount = PipelineSettings.batchFillRowCount
     /// A request whose step stays out of the next batch.
     package var yielding: RequestID?
 
@@ -227,10 +227,8 @@ package struct StepQueue: Sendable {
                     isShort
                     ? PipelineSettings.batchRowCount - rowCount
                     : min(
-                        max(
-                            PipelineSettings.batchFillRowCount - rowCount,
-                            PipelineSettings.batchChunkRowCount),
-                        PipelineSettings.batchRowCount - rowCount)
+                        max(fillRowCount - rowCount, PipelineSettings.batchChunkRowCount),
+                        max(fillRowCount, PipelineSettings.batchRowCount) - rowCount)
                 let next = part(index, room: room)
                 // A short step is never split.
                 guard next.rowCount > 0,
@@ -239,7 +237,7 @@ package struct StepQueue: Sendable {
                 if isShort { shortCount += 1 }
                 parts.append(next)
                 rowCount += next.rowCount
-                if !isShort, rowCount >= PipelineSettings.batchFillRowCount { return parts }
+                if !isShort, rowCount >= fillRowCount { return parts }
             }
         }
         return parts
@@ -263,7 +261,7 @@ package struct StepQueue: Sendable {
         }
         let start = entry.step.position + entry.rowCount - entry.earlierRowCount
         let stop = entry.stops.first { $0 > start } ?? .max
-        let most = chunkRowCount(of: entry) ?? partRowCount
+        let most = chunkRowCount(of: entry) ?? fillRowCount
         return Part(
             index: index, rowCount: min(leftCount, room, stop - start, most),
             isEarlier: entry.earlierRowCount > 0)
