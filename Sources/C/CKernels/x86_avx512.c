@@ -8,6 +8,10 @@
         min_vector_width(512)))
 #define LEVEL_KERNELS bored_avx512_kernels
 
+// Zen 5's hardware prefetcher does not run far enough ahead while the core decodes weights.
+#define FIRST_PASS_AHEAD 8192
+#define SHARES_FACTORS 1
+
 #define BYTES_OFFSET 128
 #define KEEP(sum) ((void)0)
 #define SHORT_SUMS 0
