@@ -114,20 +114,27 @@ public final class DiskCache: Sendable {
     @discardableResult
     public func write(_ bytes: [UInt8], as name: Digest) -> Bool {
         guard memoryOnlyTime == nil else { return false }
-        return lock.withLock { _ in
-            let size = max(bytes.count, Self.leastFileByteCount)
+        do {
+            guard try reserve(byteCount: bytes.count) else { return false }
+            // Outside the lock, so that a pool's threads can write a block's layers at once.
+            try Files.write(
+                bytes, to: path(of: name), mode: 0o600, isDurable: false, isShared: true)
+        } catch { return false }
+        return true
+    }
+
+    /// Counts a file before it is written. Returns false if a limit forbids it.
+    private func reserve(byteCount: Int) throws -> Bool {
+        try lock.withLock { _ in
+            let size = max(byteCount, Self.leastFileByteCount)
             var usage = tidied(adding: size)
-            guard usage.writtenByteCount + bytes.count <= allowance.dailyByteCount,
+            guard usage.writtenByteCount + byteCount <= allowance.dailyByteCount,
                 excess(usage, adding: size) <= 0
             else { return false }
-            usage.writtenByteCount += bytes.count
+            usage.writtenByteCount += byteCount
             usage.byteCount += size
-            do {
-                try prepare()
-                try save(usage)
-                try Files.write(
-                    bytes, to: path(of: name), mode: 0o600, isDurable: false, isShared: true)
-            } catch { return false }
+            try prepare()
+            try save(usage)
             return true
         }
     }
