@@ -298,6 +298,7 @@ private struct Scene {
         let bytes = cache.bytes(of: 0..<50)
         #expect(bytes.count == 50 * 2 * (2 * 3 * 40 + 7 + 5))
         let told = cache.bytes(of: 33..<34)
+        #expect(bytes.dropFirst(33 * told.count).starts(with: told))
         #expect(
             expected
                 == stride(from: 0, to: told.count, by: 2).map {

@@ -217,7 +217,7 @@ public struct KeyValueCache: ~Copyable {
         }
     }
 
-    private func quantizedPlace(_ position: Int, head: Int) -> bored_quantized_place {
+    func quantizedPlace(_ position: Int, head: Int) -> bored_quantized_place {
         let (run, place) = unsafe place(of: position)
         return unsafe bored_quantized_place(
             head: UnsafeMutablePointer(mutating: run + head * stride), position: place,
@@ -227,115 +227,35 @@ public struct KeyValueCache: ~Copyable {
     /// Visits every element of one position in a layer's Float16 cache: the keys of all heads, then
     /// the values.
     public func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
-        let width = PanelMatrix.panelWidth
+        for head in 0..<heads.count { unsafe visitKey(position, head: head, body) }
+        for head in 0..<heads.count { unsafe visitValue(position, head: head, body) }
+    }
+
+    @inline(__always)
+    func visitKey(_ position: Int, head: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
+        let (width, size) = (PanelMatrix.panelWidth, heads.keySize)
+        let (start, row) = unsafe float16Place(position, head: head)
+        let keys = unsafe start + row / width * width * size + row % width
+        for index in 0..<size { unsafe body(keys + index * width) }
+    }
+
+    @inline(__always)
+    func visitValue(_ position: Int, head: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
+        let (width, size) = (PanelMatrix.panelWidth, heads.valueSize)
+        let runSize = runSize / heads.period
+        let (start, row) = unsafe float16Place(position, head: head)
+        for first in Swift.stride(from: 0, to: size, by: width) {
+            let values = unsafe start + (heads.keySize + first) * runSize + row * width
+            for index in 0..<min(width, size - first) { unsafe body(values + index) }
+        }
+    }
+
+    private func float16Place(_ position: Int, head: Int)
+        -> (start: UnsafeMutablePointer<UInt16>, row: Int)
+    {
         precondition(heads.format == .f16)
-        let (first, index) = unsafe place(of: position)
-        let (place, runSize) = (index / heads.period, runSize / heads.period)
-        let run = unsafe UnsafeMutablePointer(mutating: first)
-        for head in 0..<heads.count {
-            let keys = unsafe run + head * stride + place / width * width * heads.keySize
-            for index in 0..<heads.keySize { unsafe body(keys + index * width + place % width) }
-        }
-        for head in 0..<heads.count {
-            let values = unsafe run + head * stride + heads.keySize * runSize + place * width
-            for index in 0..<heads.valueSize {
-                unsafe body(values + index / width * width * runSize + index % width)
-            }
-        }
-    }
-}
-
-// MARK: serialization for another stage
-
-extension CacheLayer {
-    /// Serializes one position to `heads.positionByteCount` zeroed bytes. A row that several
-    /// positions share belongs to the last of them.
-    fileprivate func save(_ position: Int, to bytes: UnsafeMutableRawPointer) {
-        guard (position + 1) % heads.period == 0 else { return }
-        guard heads.format == .q8 else {
-            var next = unsafe bytes
-            return unsafe visit(position) { number in
-                unsafe next.storeBytes(of: number.pointee.littleEndian, as: UInt16.self)
-                unsafe next += 2
-            }
-        }
-        for head in 0..<heads.count {
-            var place = unsafe quantizedPlace(position, head: head)
-            let own = unsafe bytes + head * heads.positionByteCount / heads.count
-            unsafe bored_quantized_save(&place, own.assumingMemoryBound(to: UInt8.self))
-        }
-    }
-
-    /// Stores a position that `save` serialized.
-    fileprivate func load(_ position: Int, from bytes: UnsafeRawPointer) {
-        guard (position + 1) % heads.period == 0 else { return }
-        guard heads.format == .q8 else {
-            var next = unsafe bytes
-            return unsafe visit(position) { number in
-                unsafe number.pointee = UInt16(littleEndian: next.loadUnaligned(as: UInt16.self))
-                unsafe next += 2
-            }
-        }
-        for head in 0..<heads.count {
-            var place = unsafe quantizedPlace(position, head: head)
-            let own = unsafe bytes + head * heads.positionByteCount / heads.count
-            unsafe bored_quantized_load(&place, own.assumingMemoryBound(to: UInt8.self))
-        }
-    }
-}
-
-extension KeyValueCache {
-    /// Serializes the keys and values of `positions` in little-endian order: by position, then by
-    /// layer, with the keys of all heads before the values. The result does not depend on paging.
-    ///
-    /// - Parameter layers: the layers to include, or nil for all.
-    public func bytes(of positions: Range<Int>, layers: [Int]? = nil) -> [UInt8] {
-        let layers = layers ?? Array(layout.layers.indices)
-        precondition(positions.lowerBound >= 0 && positions.upperBound <= count)
-        var bytes = [UInt8](
-            repeating: 0, count: positions.count * layout.positionByteCount(of: layers))
-        unsafe bytes.withUnsafeMutableBytes { target in
-            guard let start = target.baseAddress else { return }
-            // In bounds: the size was computed for exactly these positions.
-            forEach(layers, at: positions) { unsafe $0.save($1, to: start + $2) }
-        }
-        return bytes
-    }
-
-    /// Appends serialized keys and values from another node to the KV cache. Returns false and
-    /// changes nothing if the bytes are not a whole number of positions or do not fit in the
-    /// allocated pages.
-    public mutating func append(bytes: [UInt8]) -> Bool {
-        let (rowCount, rest) = bytes.count.quotientAndRemainder(
-            dividingBy: max(1, layout.positionByteCount))
-        guard rest == 0, rowCount <= pagedCount - count else { return false }
-        write(bytes[...], layers: Array(layout.layers.indices), rowCount: rowCount)
-        count += rowCount
-        return true
-    }
-
-    /// Writes some layers' serialized keys and values for new positions, which `advance` commits.
-    public mutating func write(_ bytes: ArraySlice<UInt8>, layers: [Int], rowCount: Int) {
-        precondition(bytes.count >= rowCount * layout.positionByteCount(of: layers))
-        unsafe bytes.withUnsafeBytes { source in
-            guard let start = source.baseAddress else { return }
-            // In bounds: checked above.
-            forEach(layers, at: count..<count + rowCount) { unsafe $0.load($1, from: start + $2) }
-        }
-    }
-
-    /// Visits each position of some layers in serialization order, with its byte offset.
-    private func forEach(
-        _ layers: [Int], at positions: Range<Int>,
-        _ body: (CacheLayer, _ position: Int, _ offset: Int) -> Void
-    ) {
-        var offset = 0
-        for position in positions {
-            for index in layers {
-                body(layer(index), position, offset)
-                offset += layout.layers[index].positionByteCount
-            }
-        }
+        let (run, place) = unsafe place(of: position)
+        return unsafe (UnsafeMutablePointer(mutating: run + head * stride), place / heads.period)
     }
 }
 
