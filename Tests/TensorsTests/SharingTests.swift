@@ -69,6 +69,26 @@ import Testing
         return cache.bytes(of: 0..<Self.rowCount).map { UInt32($0) }
     }
 
+    /// The parts end within rows, and some rows get nothing.
+    @Test(arguments: [1, 7, 100]) func `adds experts' outputs in order`(rowCount: Int) {
+        var random = SeededRandom(seed: 22)
+        let (width, places) = (Self.width - 3, 10..<160)
+        let x = input()
+        let factors = random.numbers(places.upperBound)
+        let rows = factors.map { _ in random.below(rowCount) }
+        var expected = [Float](repeating: 0, count: rowCount * width)
+        for (index, place) in places.enumerated() {
+            for column in 0..<width {
+                expected[rows[place] * width + column] += x[index * width + column] * factors[place]
+            }
+        }
+        var y = FloatBuffer(count: expected.count)
+        scalar.add(
+            x, times: factors, places, width: width, to: rows, of: &y, rowCount: rowCount,
+            pool: BackwardFor(threadCount: 3))
+        #expect(bits(y.array()) == bits(expected))
+    }
+
     @Test func `changes no bit, at any level, with any pool`() {
         let expected = results(scalar, SerialFor())
         for level in [.scalar] + fastLevels {

@@ -293,22 +293,24 @@ extension Kernels {
 
     /// Scatter-adds scaled rows, as when combining expert outputs: y[rows[p]] += factors[p] * x[p]
     /// for each p in `places` in order, without fused multiply-add. Row 0 of `x` belongs to the
-    /// first p.
+    /// first p, and `y` has `rowCount` rows.
     public func add(
         _ x: borrowing FloatBuffer, times factors: [Float], _ places: Range<Int>, width: Int,
-        to rows: [Int], of y: inout FloatBuffer, pool: some ParallelFor
+        to rows: [Int], of y: inout FloatBuffer, rowCount: Int, pool: some ParallelFor
     ) {
         precondition(width >= 0 && places.count * width <= x.count)
-        let count = y.count
+        precondition(rowCount > 0 && rowCount * width <= y.count)
         nonisolated(unsafe) let (from, to) = unsafe (x.base, y.base)
-        // Parts divide the columns rather than the rows, which preserves the order of accumulation.
-        pool.share(rowCount: width, rowWork: places.count) { numbers in
+        // Parts divide `y`, which preserves the order of accumulation. They read whole rows if they
+        // can, since the CPU does not prefetch short pieces.
+        pool.share(rowCount: rowCount * width, rowWork: (places.count - 1) / rowCount + 1) { own in
             for (index, place) in places.enumerated() {
-                let (row, factor) = (rows[place], factors[place])
-                precondition(row >= 0 && (row + 1) * width <= count)
-                let (source, target) = unsafe (from + index * width, to + row * width)
-                let first = numbers.lowerBound
-                unsafe bored_add_scaled(source + first, factor, numbers.count, target + first)
+                precondition((0..<rowCount).contains(rows[place]))
+                let start = rows[place] * width
+                let cells = (start..<start + width).clamped(to: own)
+                guard !cells.isEmpty else { continue }
+                let source = unsafe from + index * width + (cells.lowerBound - start)
+                unsafe bored_add_scaled(source, factors[place], cells.count, to + cells.lowerBound)
             }
         }
     }

@@ -159,7 +159,7 @@ extension Forward {
             let ready = first..<(store?.wait(from: first) ?? experts.count)
             let part = scratch.routing.part(of: ready, rowCount: scratch.expertRowCount)
             if !part.places.isEmpty {
-                add(experts, store, part, isOneRow: rowCount == 1, &scratch, pool)
+                add(experts, store, part, rowCount, &scratch, pool)
             }
             first = part.experts.upperBound
         }
@@ -169,11 +169,11 @@ extension Forward {
     /// `scratch.mixed`. The intermediate buffers hold the tokens contiguously, grouped by expert.
     private func add(
         _ experts: [FeedForwardWeights], _ store: (any ExpertStore)?, _ part: ExpertRouting.Part,
-        isOneRow: Bool, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+        _ rowCount: Int, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         let (places, hidden) = (part.places, RowLayout(stride: experts[0].down.outputCount))
         let (isGated, width) = (shape.feedForward.isGated, experts[part.experts.lowerBound].width)
-        let stride = isGated ? 2 * width : width
+        let (stride, isOneRow) = (isGated ? 2 * width : width, rowCount == 1)
         // A single token is the input to all of its experts, so it is quantized only once.
         kernels.gather(
             scratch.kept, rows: scratch.routing.rows, isOneRow ? places.prefix(1) : places,
@@ -203,7 +203,7 @@ extension Forward {
         bringDown(experts, store, part, &scratch, pool)
         kernels.add(
             scratch.branch, times: scratch.routing.shares, places, width: hidden.stride,
-            to: scratch.routing.rows, of: &scratch.mixed, pool: pool)
+            to: scratch.routing.rows, of: &scratch.mixed, rowCount: rowCount, pool: pool)
     }
 
     /// Applies the down projections of a range of experts to their tokens, from `scratch.inner` to
