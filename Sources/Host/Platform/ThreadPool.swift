@@ -255,8 +255,9 @@ private final class PoolWork: Sendable {
             let share = (member + step) % job.shareCount
             let begin = job.partCount * share / job.shareCount
             let end = job.partCount * (share + 1) / job.shareCount
+            let counter = counters[share]
             while true {
-                let index = begin + counters[share].taken.add(1, ordering: .relaxed).oldValue
+                let index = begin + counter.taken.wrappingAdd(1, ordering: .relaxed).oldValue
                 guard index < end else { break }
                 if isAbandoned { return count }
                 job.part(index)
