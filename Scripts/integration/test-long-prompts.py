@@ -63,10 +63,13 @@ class Home(Household):
         return [path for folder in folders for path in folder.glob("?" * 64)]
 
     def equalize_speeds(self) -> None:
-        """Replaces the measured speeds, which depend on this machine's load, at the next start."""
+        """Replaces the measured speeds, which depend on this machine's load, at the next start.
+
+        By the new ones, a long prompt takes so long that it is shared however fast the machine is.
+        """
         for machine in MACHINES:
             path = Path(self.lab.data(machine), "speed")
-            path.write_text(f"{path.read_text().rsplit(maxsplit=1)[0]} {10**13}\n")
+            path.write_text(f"{path.read_text().rsplit(maxsplit=1)[0]} {5 * 10**9}\n")
 
     def cut_power(self, *options: str) -> None:
         for machine in MACHINES:

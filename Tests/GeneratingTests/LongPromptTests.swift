@@ -37,6 +37,20 @@ import TextGeneration
         #expect(moves.takeFallback(restoredCount: 896) == nil)
     }
 
+    @Test func `times the tokens that a chain computes, but not those that it restores`() {
+        var moves = ChainMoves(isKept: true)
+        var times: [Interval] = []
+        for (restoredCount, start) in [(0, Instant.origin), (8_000, .origin + .seconds(9))] {
+            _ = moves.takeFallback(restoredCount: restoredCount)
+            for step in 0...2 {
+                let (count, now) = (restoredCount + 50 * step, start + .seconds(step))
+                _ = moves.takeLook(readCount: count, leftCount: 2_000, at: now)
+                times.append(moves.tokenTime(readCount: count, at: now))
+            }
+        }
+        #expect(times == [0, 20, 20, 0, 20, 20].map(Interval.milliseconds))
+    }
+
     @Test func `moves back only once the response is long enough`() {
         var moves = ChainMoves(isKept: true)
         moves.move(from: [], to: ReadingChain([], returnCount: 50), readCount: 0, leftCount: 2_000)

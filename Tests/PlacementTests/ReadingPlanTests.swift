@@ -15,9 +15,11 @@ import Wire
         var speed = 100
         var roundTripMilliseconds = 0
         /// The tokens that are left to read, those before them, and a layer's time for a token.
-        var leftCount = 1_200
+        var leftCount = 8_000
         var readCount = 0
         var layerMilliseconds = 1
+        /// The time that the prompt's tokens have taken so far.
+        var tokenMilliseconds = 0
         /// The layers that the helper is to load, and those that it reads at once.
         var share: Range<Int>?
         var read: Range<Int>?
@@ -37,8 +39,17 @@ import Wire
         Row(
             testDescription: "a response leaves a slow link", loaded: 0..<6,
             roundTripMilliseconds: 20, read: 0..<6, movesBack: true),
-        Row(testDescription: "a second is not saved", loaded: 0..<6, leftCount: 1_000),
-        Row(testDescription: "nor is it worth loading for", leftCount: 1_000),
+        Row(testDescription: "a second is not saved", loaded: 0..<6, leftCount: 1_200),
+        Row(testDescription: "nor is it worth loading for", leftCount: 1_200),
+        Row(
+            testDescription: "a prompt that turns out slow is shared", loaded: 0..<6,
+            leftCount: 600, tokenMilliseconds: 6, read: 0..<6),
+        Row(
+            testDescription: "and is loaded for", leftCount: 600, tokenMilliseconds: 6,
+            share: 0..<6),
+        Row(
+            testDescription: "unless it is about to end", loaded: 0..<6, leftCount: 300,
+            tokenMilliseconds: 6),
         Row(
             testDescription: "slow computers share a short prompt", loaded: 0..<6, leftCount: 200,
             layerMilliseconds: 10, read: 0..<6),
@@ -68,7 +79,7 @@ import Wire
         let needs = LayerNeeds(byteCount: size, weightCount: size, cacheByteCount: size)
         let prompt = ReadingPlan.Prompt(
             tokenCount: row.readCount + row.leftCount, readCount: row.readCount, repeatedCount: 0,
-            speedup: 8)
+            speedup: 8, tokenTime: .milliseconds(row.tokenMilliseconds))
         return ReadingPlan(
             for: prompt,
             chain: [ChainStage(id: ids[0], layers: layers)], client: NodeID(.zero),

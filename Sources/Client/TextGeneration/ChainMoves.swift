@@ -12,6 +12,8 @@ package struct ChainMoves: Sendable {
     /// Whether the stages keep a request's KV cache when it ends.
     private let isKept: Bool
     private var nextLook = Instant.origin
+    /// The first look at the present chain, after it had restored its cached tokens.
+    private var firstLook: (readCount: Int, at: Instant)?
     package private(set) var count = 0
     private var fallback: (chain: [StageAssignment], leastCount: Int)?
     /// The chain that generates faster, and the position from which moving there pays.
@@ -25,7 +27,14 @@ package struct ChainMoves: Sendable {
             isKept || readCount <= leftCount / 4
         else { return false }
         nextLook = now + Self.lookInterval
+        firstLook = firstLook ?? (readCount, now)
         return true
+    }
+
+    /// The time that the present chain has taken for each token, or zero if it has read none.
+    package func tokenTime(readCount: Int, at now: Instant) -> Interval {
+        guard let firstLook, readCount > firstLook.readCount else { return .zero }
+        return now.since(firstLook.at) / (readCount - firstLook.readCount)
     }
 
     package mutating func move(
@@ -48,8 +57,10 @@ package struct ChainMoves: Sendable {
         return next
     }
 
-    /// The chain to go back to for good, if the last move has lost too much.
+    /// Starts on a chain that has restored its cached tokens. Returns the chain to go back to for
+    /// good, if the last move has lost too much.
     package mutating func takeFallback(restoredCount: Int) -> [StageAssignment]? {
+        firstLook = nil
         guard let (chain, least) = fallback.take(), restoredCount < least else { return nil }
         (count, generatingChain) = (Self.moveLimit, nil)
         return chain

@@ -684,8 +684,9 @@ extension DistributedGeneration {
             return moves?.takeReturn(from: answer.chain, readCount: read)
         }
         guard moves?.takeLook(readCount: read, leftCount: left, at: now) == true,
+            let time = moves?.tokenTime(readCount: read, at: now),
             let next = loop.with({
-                $0.readingChain(for: request, readCount: read, at: $1, into: &$2)
+                $0.readingChain(for: request, readCount: read, tokenTime: time, at: $1, into: &$2)
             })
         else { return nil }
         moves?.move(from: answer.chain, to: next, readCount: read, leftCount: left)

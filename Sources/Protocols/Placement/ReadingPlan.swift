@@ -26,12 +26,16 @@ public struct ReadingPlan: Hashable, Sendable {
         let readCount: Int
         /// The tokens that another chain would read again.
         let repeatedCount: Int
-        /// How many of its tokens a computer reads in the time that it generates one.
+        /// The most tokens that a computer reads in the time that it generates one.
         let speedup: Int
+        /// The time that each token has taken on the request's chain, or zero before the first.
+        let tokenTime: Interval
 
-        public init(tokenCount: Int, readCount: Int, repeatedCount: Int, speedup: Int) {
+        public init(
+            tokenCount: Int, readCount: Int, repeatedCount: Int, speedup: Int, tokenTime: Interval
+        ) {
             (self.tokenCount, self.readCount) = (tokenCount, min(readCount, tokenCount))
-            (self.repeatedCount, self.speedup) = (repeatedCount, speedup)
+            (self.repeatedCount, self.speedup, self.tokenTime) = (repeatedCount, speedup, tokenTime)
         }
     }
 
@@ -49,9 +53,6 @@ public struct ReadingPlan: Hashable, Sendable {
     /// The least gain in speed, and in seconds, for which a request changes its chain.
     private static let worthwhileGain = 1.15
     private static let worthwhileSeconds = 1.0
-    /// Seconds are estimated from the speed of generating, which can make a prompt look several
-    /// times as fast as it is. So many tokens are therefore split whatever the estimate.
-    private static let longTokenCount = 1_024
     /// The most that copying the KV cache counts against a chain. A computer that has read earlier
     /// turns of a conversation has most of it already.
     private static let copySecondsMaximum = 10.0
@@ -86,9 +87,8 @@ public struct ReadingPlan: Hashable, Sendable {
         func pays(_ next: PromptPipeline, insteadOf chain: [ChainStage]) -> Bool {
             let readShare = Double(prompt.readCount) / Double(max(1, prompt.tokenCount))
             let copy = readShare * Self.copyTime(from: chain, to: next.stages, needs, status)
-            guard next.gain(over: chain) >= Self.worthwhileGain else { return false }
-            return prompt.tokenCount - prompt.readCount >= Self.longTokenCount
-                || Self.secondsSaved(by: next, insteadOf: chain, for: prompt)
+            return next.gain(over: chain) >= Self.worthwhileGain
+                && Self.secondsSaved(by: next, insteadOf: chain, for: prompt, on: current)
                     >= Self.worthwhileSeconds + min(copy, Self.copySecondsMaximum)
         }
         shares = Self.shares(of: readers, beside: pipeline, current, layerCount: needs.count, pays)
@@ -154,12 +154,16 @@ public struct ReadingPlan: Hashable, Sendable {
     }
 
     private static func secondsSaved(
-        by pipeline: PromptPipeline, insteadOf chain: [ChainStage], for prompt: Prompt
+        by pipeline: PromptPipeline, insteadOf chain: [ChainStage], for prompt: Prompt,
+        on current: [ChainStage]
     ) -> Double {
+        func slowest(_ stages: [ChainStage]) -> Double { pipeline.times(of: stages).max() ?? 0 }
+        // The computers' speeds know neither the weights' format nor the cost of attention.
+        let scale = max(1 / Double(prompt.speedup), prompt.tokenTime.seconds / slowest(current))
         func seconds(_ stages: [ChainStage], tokenCount: Int) -> Double {
             // The last stage starts once the first step has passed through the others.
             let count = tokenCount + (stages.count - 1) * Limits.promptStepRowCount
-            return (pipeline.times(of: stages).max() ?? 0) * Double(count) / Double(prompt.speedup)
+            return slowest(stages) * scale * Double(count)
         }
         let leftCount = prompt.tokenCount - prompt.readCount
         return seconds(chain, tokenCount: leftCount)

@@ -11,9 +11,11 @@ internal import Wire
 /// Lets a household's idle computers share a long prompt.
 extension Node {
     /// Looks for a better chain for a long prompt among the loaded layers, and has idle computers
-    /// load a share, so that a later call finds more. `readCount` tokens are in the KV cache.
+    /// load a share, so that a later call finds more. `readCount` tokens are in the KV cache,
+    /// and those that the request's chain has computed took `tokenTime` each.
     public mutating func readingChain(
-        for id: RequestID, readCount: Int, at now: Instant, into outbox: inout Outbox
+        for id: RequestID, readCount: Int, tokenTime: Interval = .zero, at now: Instant,
+        into outbox: inout Outbox
     ) -> ReadingChain? {
         defer { settle(at: now, into: &outbox) }
         guard surveyReaders(for: id, at: now), let request = router[id],
@@ -25,8 +27,8 @@ extension Node {
         let candidates = planner(for: request, at: now).candidates()
         let local = request.load.localNode
         let plan = ReadingPlan(
-            for: ReadingPlan.Prompt(request.load, readCount: readCount), chain: chain,
-            client: self.id, localNode: local,
+            for: ReadingPlan.Prompt(request.load, readCount: readCount, tokenTime: tokenTime),
+            chain: chain, client: self.id, localNode: local,
             computers: layoutComputers(for: request.model, localNode: local, at: now),
             layers: request.layers,
             needs: settings.needs(of: manifest, positionCount: request.load.promptTokenCount)

@@ -18,10 +18,10 @@ public struct ReadingChain: Hashable, Sendable {
 
 extension ReadingPlan.Prompt {
     /// Another chain can take over only the whole blocks of what has been read.
-    init(_ load: RequestLoad, readCount: Int) {
+    init(_ load: RequestLoad, readCount: Int, tokenTime: Interval) {
         self.init(
             tokenCount: load.promptTokenCount, readCount: readCount,
             repeatedCount: readCount % Limits.blockPositionCount,
-            speedup: NodeSettings.promptSpeedup)
+            speedup: NodeSettings.promptSpeedup, tokenTime: tokenTime)
     }
 }
