@@ -44,6 +44,45 @@ import Transformers
         #expect(rest == KeyValuePool.Figures())
     }
 
+    /// Each has its steps of a page at the stage, and the later ones arrive `delay` rounds apart.
+    @Test(arguments: [0, 1, 2], [false, true])
+    func `compute their common start once, even if they come together`(
+        delay: Int, isBackground: Bool
+    ) throws {
+        let (stage, ids) = (try Stage(), (1...6).map { request($0) })
+        var cachedCounts: [Int] = []
+        var terms = StageTerms()
+        terms.isBackground = isBackground
+        func runRound() -> ComputeRound {
+            stage.engine.runRound(mayDelay: false) { result in
+                guard case .computed(let step, _, _) = result, step.position == 160 else { return }
+                cachedCounts.append(step.cachedRowCount)
+            }
+        }
+        for id in ids {
+            try stage.engine.open(
+                id, model: stage.model, layers: stage.layers, hiddenSize: stage.shape.hiddenSize,
+                positionLimit: 200, terms: terms)
+            for start in stride(from: 0, to: 192, by: 32) {
+                stage.engine.submit(stage.step(id, start..<start + 32) { $0 < 160 ? ids[0] : id })
+            }
+            for _ in 0..<delay { _ = runRound() }
+        }
+        while runRound() != .rest {}
+        #expect(stage.engine.counters.rowsRun == 160 + 6 * 32)
+        #expect(cachedCounts.sorted() == [0, 160, 160, 160, 160, 160])
+    }
+
+    @Test func `run together if they part within the first page`() throws {
+        let stage = try Stage()
+        for id in [request(1), request(2)] {
+            try stage.open(id)
+            stage.engine.submit(stage.step(id, 0..<32) { $0 < 31 ? request(1) : id })
+        }
+        while stage.engine.runRound({ _ in }) != .rest {}
+        #expect(stage.engine.counters.batchesRun == 1)
+    }
+
     @Test func `share nothing with another entry's`() throws {
         let stage = try Stage()
         try stage.open(request(1))

@@ -627,6 +627,8 @@ extension StageEngine {
         state.queue.add(
             step, group: group, place: cache.place, isOrdered: cache.response != nil,
             hasExperts: cache.hasExperts, digests: digests,
+            pageSize: cache.kvCache.hasStates ? nil : cache.kvCache.pagePositionCount,
+            hasComputed: cache.firstComputedPosition != nil,
             isIndivisible: joins?.contains(true) == true,
             stops: cache.blocks?.stops(in: step) ?? [], at: cameAt)
         return nil

@@ -6,7 +6,8 @@ package import Primitives
 /// run in chunks, and a step that several batches have skipped leads the next one. Clients get
 /// equal shares of each batch, however many requests each has. Background prompts come last, and
 /// take only small chunks while the stage has an interactive request. The steps of background
-/// orders, for which no other computer waits, then only fill what it leaves.
+/// orders, for which no other computer waits, then only fill what it leaves. Of prompts that are
+/// about to compute the same KV page, one runs, and the others then find it in the prefix cache.
 package struct StepQueue: Sendable {
     /// A step that is waiting at a stage, and how many of its tokens have run.
     package struct Entry: Sendable {
@@ -24,6 +25,10 @@ package struct StepQueue: Sendable {
         /// The prefix cache key for each token of a waiting step: the hash of the request's
         /// activations up to that token. Empty if unknown.
         package var digests: [Digest] = []
+        /// The positions in a KV page, or nil if another request's pages are not enough to go on.
+        var pageSize: Int?
+        /// Whether the stage has computed any of the request's tokens.
+        var hasComputed = false
         /// Whether a waiting step must run as one batch, because its tokens attend to later ones.
         package var isIndivisible = false
         /// The positions at which a batch has to end, so that the recurrent state can be saved.
@@ -51,6 +56,13 @@ package struct StepQueue: Sendable {
         }
         package var isShort: Bool {
             earlierRowCount == 0 && step.rowCount <= Limits.shortStepRowCount
+        }
+
+        /// The prefix cache key of the next KV page that a prompt's step will complete, if any.
+        var nextPageKey: Digest? {
+            guard let pageSize, !isShort else { return nil }
+            let last = rowCount + pageSize - 1 - (step.position + rowCount) % pageSize
+            return last < digests.count ? digests[last] : nil
         }
 
         /// The input activations of a waiting step's next `count` tokens, to put into a batch.
@@ -110,8 +122,9 @@ package struct StepQueue: Sendable {
     ///   - hasExperts: Whether the model is sparse, which makes small chunks slow.
     package mutating func add(
         _ step: Step, group: StepGroup, place: Place, isOrdered: Bool = false,
-        hasExperts: Bool = false, digests: [Digest] = [], isIndivisible: Bool = false,
-        stops: [Int] = [], at now: Instant = .origin
+        hasExperts: Bool = false, digests: [Digest] = [], pageSize: Int? = nil,
+        hasComputed: Bool = false, isIndivisible: Bool = false, stops: [Int] = [],
+        at now: Instant = .origin
     ) {
         let isPartial = group.layers.lower > 0 || !step.isLast
         entries.append(
@@ -120,7 +133,8 @@ package struct StepQueue: Sendable {
                 isBackground: place.isBackground, isFiller: isOrdered && place.isBackground,
                 cameAt: now,
                 isChunked: isPartial && place.terms.loadLimit != nil && !hasExperts,
-                digests: digests, isIndivisible: isIndivisible, stops: stops))
+                digests: digests, pageSize: pageSize, hasComputed: hasComputed,
+                isIndivisible: isIndivisible, stops: stops))
     }
 
     /// Tells the queue of all requests that are open on the stage.
@@ -138,14 +152,28 @@ package struct StepQueue: Sendable {
         let all = entries.indices.filter {
             entries[$0].step.request != yielding && !fills(entries[$0])
         }
-        let ready =
-            all.filter { !entries[$0].isBackground } + all.filter { entries[$0].isBackground }
+        let ready = withoutRepeats(
+            all.filter { !entries[$0].isBackground } + all.filter { entries[$0].isBackground })
         guard ready.count > stepShare else { return ready }
         var counts: [[UInt64: Int]] = [[:], [:]]
         return ready.filter { index in
             let (kind, network) = (entries[index].isShort ? 0 : 1, entries[index].network)
             counts[kind][network, default: 0] += 1
             return counts[kind][network, default: 0] <= stepShare
+        }
+    }
+
+    /// Keeps one of the steps that would compute the same KV page. A request that has begun to
+    /// compute goes on, because only the leading tokens of the others can be reported as cached.
+    private func withoutRepeats(_ indexes: [Int]) -> [Int] {
+        func rank(_ index: Int) -> Int {
+            (entries[index].isBackground ? 2 : 0) + (entries[index].hasComputed ? 0 : 1)
+        }
+        let chosen = Dictionary(
+            indexes.compactMap { index in entries[index].nextPageKey.map { ($0, index) } }
+        ) { rank($1) < rank($0) ? $1 : $0 }
+        return indexes.filter { index in
+            entries[index].nextPageKey.map { chosen[$0] == index } ?? true
         }
     }
 
@@ -191,10 +219,12 @@ package struct StepQueue: Sendable {
         guard hasInteractive, parts.allSatisfy({ entries[$0.index].isShort }) else { return parts }
         let room = fillerShare.rowCount(beside: parts.reduce(0) { $0 + $1.rowCount }, at: now)
         var rowCount = 0
-        for (index, entry) in entries.enumerated() where rowCount < room && entry.isFiller {
-            guard entry.step.request != yielding,
-                entry.group == entries[parts.first?.index ?? index].group
-            else { continue }
+        let fillers = entries.indices.filter {
+            entries[$0].isFiller && entries[$0].step.request != yielding
+        }
+        for index in withoutRepeats(fillers) where rowCount < room {
+            let entry = entries[index]
+            guard entry.group == entries[parts.first?.index ?? index].group else { continue }
             // A short step is never split, so the first may exceed the room.
             let next = part(index, room: entry.isShort ? .max : room - rowCount)
             guard rowCount == 0 || rowCount + next.rowCount <= room else { continue }
