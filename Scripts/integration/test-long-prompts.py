@@ -82,6 +82,8 @@ class Home(Household):
 
 def check_other_client(home: Home) -> None:
     """So far, `desk` has loaded the model only for its own clients."""
+    health = home.run("desk", "health")
+    expect("not loaded" not in health, f"health overlooks the loaded model:\n{health}")
     home.run("laptop", "prompt", letters(2_000), *OPTIONS)
     until("it is asked to help all the same", lambda: "chosen    big" in home.lab.log("desk"))
 

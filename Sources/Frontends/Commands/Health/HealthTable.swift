@@ -102,7 +102,9 @@ extension HealthReport {
         let title = "\(TerminalText.shown(model.name)) (\(model.digest.short)), \(layerCount):"
         if model.needsNoHolders { return ["\(title) embeds or reranks, and needs no loading"] }
         let listed = fleet?.models.first { $0.about.model == model.digest }
-        if let listed, !model.missing.isEmpty, !listed.isFault {
+        // What a node has loaded only for its own computer is missing from the mesh.
+        let isLoadedHere = isAnsweredHere && [.loaded, .pinned].contains(listed?.state)
+        if let listed, !model.missing.isEmpty, !listed.isFault, !isLoadedHere {
             return [
                 "\(title) not loaded; \(listed.obstacle?.reason ?? "the next request loads it")"
             ]

@@ -94,8 +94,9 @@ struct HealthView {
         let loadsOnDemand = node.isInFleet || sight.fleet.localNode?.isClosed == true
         let here = answeredHere(sight)
         screen.restingModels = sight.fleet.models.compactMap { model in
+            let isLoaded = model.state == .loaded || model.state == .pinned
             let explanation: String? =
-                if !loadsOnDemand {
+                if !loadsOnDemand || isLoaded && here.contains(model.about.model) {
                     here.contains(model.about.model)
                         ? "runs on this computer, but not for others" : nil
                 } else if model.state == .ready {
