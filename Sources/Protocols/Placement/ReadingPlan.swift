@@ -26,7 +26,7 @@ public struct ReadingPlan: Hashable, Sendable {
         let readCount: Int
         /// The tokens that another chain would read again.
         let repeatedCount: Int
-        /// The most tokens that a computer reads in the time that it generates one.
+        /// How many of its tokens a computer reads in the time that it generates one.
         let speedup: Int
         /// The time that each token has taken on the request's chain, or zero before the first.
         let tokenTime: Interval
