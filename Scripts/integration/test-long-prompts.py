@@ -10,8 +10,10 @@ process. A node is killed KILLS times (default 3) just as it adds a file to its 
 import os
 import random
 import shutil
+import signal
 import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -35,7 +37,7 @@ def letters(count: int) -> str:
 
 class Home(Household):
     def __init__(self, lab: Lab) -> None:
-        super().__init__(lab, [Hardware(link=CABLE)] * 3)
+        super().__init__(lab, [Hardware(cores=[0, 1], link=CABLE)] * 3)
         self.import_model(6, 1_792)
         self.expected: dict[str, str] = {}
 
@@ -63,13 +65,34 @@ class Home(Household):
         return [path for folder in folders for path in folder.glob("?" * 64)]
 
     def equalize_speeds(self) -> None:
-        """Replaces the measured speeds, which depend on this machine's load, at the next start.
-
-        By the new ones, a long prompt takes so long that it is shared however fast the machine is.
-        """
+        """Replaces the measured speeds, which depend on this machine's load, at the next start."""
         for machine in MACHINES:
             path = Path(self.lab.data(machine), "speed")
-            path.write_text(f"{path.read_text().rsplit(maxsplit=1)[0]} {5 * 10**9}\n")
+            path.write_text(f"{path.read_text().rsplit(maxsplit=1)[0]} {10**13}\n")
+
+    def logged(self, words: str, *machines: str) -> int:
+        return sum(self.lab.log(machine).count(words) for machine in machines)
+
+    def slowly(self, prompt: Callable[[], object], sign: str, *helpers: str) -> None:
+        """Runs a prompt at an eighth of its speed, until a helper logs a sign of joining in.
+
+        A fast machine would otherwise read it too quickly for help to save a second.
+        """
+        stage_count, sign_count = self.logged("stage  ", *MACHINES), self.logged(sign, *helpers)
+        with ThreadPoolExecutor() as pool:
+            reply = pool.submit(prompt)
+            while not reply.done() and self.logged(sign, *helpers) == sign_count:
+                if self.logged("stage  ", *MACHINES) > stage_count:
+                    self.freeze(0.07)
+                time.sleep(0.01)
+            reply.result()
+
+    def freeze(self, seconds: float) -> None:
+        for node in self.lab.nodes.values():
+            node.process.send_signal(signal.SIGSTOP)
+        time.sleep(seconds)
+        for node in self.lab.nodes.values():
+            node.process.send_signal(signal.SIGCONT)
 
     def cut_power(self, *options: str) -> None:
         for machine in MACHINES:
@@ -84,18 +107,20 @@ def check_other_client(home: Home) -> None:
     """So far, `desk` has loaded the model only for its own clients."""
     health = home.run("desk", "health")
     expect("not loaded" not in health, f"health overlooks the loaded model:\n{health}")
-    home.run("laptop", "prompt", letters(2_000), *OPTIONS)
+    home.slowly(lambda: home.run("laptop", "prompt", letters(2_000), *OPTIONS), "serving big", "desk")
     until("it is asked to help all the same", lambda: "chosen    big" in home.lab.log("desk"))
 
 
 def check_restarts(home: Home) -> None:
     # The other computers join once they have copied their layers, however long that takes.
-    home.run("desk", "prompt", letters(2_000), *OPTIONS)
+    helpers = MACHINES[1:]
+    home.slowly(lambda: home.run("desk", "prompt", letters(2_000), *OPTIONS), "serving big", *helpers)
     until("another computer has layers", lambda: any(
-        "ready     big" in home.lab.log(machine) for machine in MACHINES[1:]))
+        "ready     big" in home.lab.log(machine) for machine in helpers))
     check("an anonymous prompt leaves nothing on disk", not home.blocks())
-    home.prompt(text := letters(1_450))
-    check("several computers read a prompt", home.blocks(*MACHINES[1:]))
+    text = letters(1_450)
+    home.slowly(lambda: home.prompt(text), "stage  ", *helpers)
+    check("several computers read a prompt", home.blocks(*helpers))
     until("the desk copies their 11 blocks", lambda: len(home.blocks("desk")) == 6 * 11)
     check_other_client(home)
     home.cut_power()
