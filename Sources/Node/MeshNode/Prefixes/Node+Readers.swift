@@ -87,8 +87,6 @@ extension Node {
         for stage in stages { gossip.askOwnState(of: stage.id, into: &outgoing) }
         guard capacities.takeRecruitingTurn(model, at: now) else { return }
         askToOffer(model, at: now)
-        for stage in stages {
-            send(.holdLayers(stage.layers, of: model, .now), to: stage.id)
-        }
+        for stage in stages { send(.holdLayers(stage.layers, of: model, .now), to: stage.id) }
     }
 }
