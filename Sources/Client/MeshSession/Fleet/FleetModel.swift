@@ -35,6 +35,8 @@ public struct FleetModel: Sendable {
     /// Whether the user has brought it here, and not just used or served a stranger's model.
     private let isOwn: Bool
 
+    public var isLoaded: Bool { state == .loaded || state == .pinned }
+
     /// False if the model can run, only waits for a choice of the user's, or is a leftover.
     public var isFault: Bool {
         switch obstacle {

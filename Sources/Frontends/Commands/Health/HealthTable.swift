@@ -103,7 +103,7 @@ extension HealthReport {
         if model.needsNoHolders { return ["\(title) embeds or reranks, and needs no loading"] }
         let listed = fleet?.models.first { $0.about.model == model.digest }
         // What a node has loaded only for its own computer is missing from the mesh.
-        let isLoadedHere = isAnsweredHere && [.loaded, .pinned].contains(listed?.state)
+        let isLoadedHere = isAnsweredHere && listed?.isLoaded == true
         if let listed, !model.missing.isEmpty, !listed.isFault, !isLoadedHere {
             return [
                 "\(title) not loaded; \(listed.obstacle?.reason ?? "the next request loads it")"

@@ -94,9 +94,8 @@ struct HealthView {
         let loadsOnDemand = node.isInFleet || sight.fleet.localNode?.isClosed == true
         let here = answeredHere(sight)
         screen.restingModels = sight.fleet.models.compactMap { model in
-            let isLoaded = model.state == .loaded || model.state == .pinned
             let explanation: String? =
-                if !loadsOnDemand || isLoaded && here.contains(model.about.model) {
+                if !loadsOnDemand || model.isLoaded && here.contains(model.about.model) {
                     here.contains(model.about.model)
                         ? "runs on this computer, but not for others" : nil
                 } else if model.state == .ready {
