@@ -4,8 +4,6 @@ import Primitives
 enum EngineSettings {
     /// How long pages stay in unneeded memory if the disk cache can't take them.
     static let unsavedKeepTime = Interval.minutes(24 * 60)
-    /// How many tokens of a prompt a CPU computes in the time of one generated token, roughly.
-    static let promptSpeedup = 4
     /// The tokens in a step of a dense model's prompt, while no other request waits for it.
     static let lonePromptRowCount = 64
     /// The most memory that a sampler takes for each token of the vocabulary.

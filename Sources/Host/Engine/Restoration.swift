@@ -73,7 +73,7 @@ extension StageEngine {
                 let missing = MissingBlocks(
                     blocks ?? [],
                     layerTime: .microseconds(
-                        time * Limits.blockPositionCount / EngineSettings.promptSpeedup))
+                        time * Limits.blockPositionCount / PipelineSettings.promptSpeedup))
                 let isComplete = missing.names.isEmpty
                 cache.restoration?.phase =
                     isComplete ? .disk(until: clock() + Limits.blockRestoreTime) : .fetching

@@ -55,6 +55,9 @@ public enum PipelineSettings {
     public static let stageIdleTimeout = Interval.seconds(45)
     /// How long the entry of a closed request waits for its stages' signed receipts for their work.
     static let receiptTimeout = Interval.seconds(2)
+    /// How many tokens of a prompt a core or two compute in the time of one generated token. More
+    /// cores compute more, so estimates that use it err toward slow prompts.
+    package static let promptSpeedup = 4
     /// The sizes, in tokens, of a stage's batches. Short steps (decoding) go first, up to
     /// `batchRowCount`. Long steps (prefill) are added in chunks of at least `batchChunkRowCount`
     /// until the batch reaches `batchFillRowCount`. The rest waits.

@@ -17,15 +17,11 @@ public struct ReadingChain: Hashable, Sendable {
 }
 
 extension ReadingPlan.Prompt {
-    /// What a core or two read in the time of one generated token. More cores read more, and may
-    /// then share a prompt that saves them less than a second.
-    private static let speedup = 4
-
     /// Another chain can take over only the whole blocks of what has been read.
     init(_ load: RequestLoad, readCount: Int, tokenTime: Interval) {
         self.init(
             tokenCount: load.promptTokenCount, readCount: readCount,
             repeatedCount: readCount % Limits.blockPositionCount,
-            speedup: Self.speedup, tokenTime: tokenTime)
+            speedup: PipelineSettings.promptSpeedup, tokenTime: tokenTime)
     }
 }
