@@ -2,6 +2,7 @@ import Engine
 import Pipelines
 import Platform
 import Primitives
+import Tensors
 import TestFigures
 import Testing
 import Transformers
@@ -71,6 +72,35 @@ import Transformers
         while runRound() != .rest {}
         #expect(stage.engine.counters.rowsRun == 160 + 6 * 32)
         #expect(cachedCounts.sorted() == [0, 160, 160, 160, 160, 160])
+    }
+
+    /// An earlier request has left the first `start` tokens in the prefix cache.
+    @Test(arguments: [1, 20, 40, 50, 63, 64])
+    func `compute their common tokens once, though their orders start within a page`(start: Int)
+        throws
+    {
+        let stage = try Stage(keepTime: .seconds(600))
+        let ids = (1...6).map { request($0) }
+        let ends = try EmbeddingAndHead(
+            WeightBytes(copying: RandomModel.piece(0, shape: stage.shape, seed: 3)),
+            shape: stage.shape)
+        try stage.open(request(0))
+        _ = try stage.run(request(0), 0..<start)
+        stage.engine.close(request(0))
+        stage.engine.install(ends, for: stage.model)
+        for id in ids {
+            try stage.open(id)
+            _ = try #require(stage.engine.run(stage.step(id, rowsOf: request(0), 0..<start)))
+        }
+        for id in ids {
+            let tokens = (0..<192).map { $0 < 160 ? $0 % 100 : Int(id.number) }
+            let order = GenerationOrder(
+                id, position: start, ids: tokens, promptCount: 192, tokenLimit: 1, stopIDs: [],
+                sampling: SamplingSettings.greedy.encoded)
+            #expect(!stage.engine.begin(order))
+        }
+        while stage.engine.runRound(mayDelay: false, { _ in }) != .rest {}
+        #expect(stage.engine.counters.rowsRun == 160 + 6 * 32)
     }
 
     @Test func `run together if they part within the first page`() throws {

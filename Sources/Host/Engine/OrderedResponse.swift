@@ -9,6 +9,8 @@ package import Transformers
 final class OrderedResponse: @unchecked Sendable {
     private let request: RequestID
     private let seat: Int
+    /// The positions in a KV page, if the request can share other requests' pages.
+    private let pageSize: Int?
     private var constraints: Constraints?
     private let drafter: PromptLookup?
     private var generation: Generation
@@ -26,7 +28,10 @@ final class OrderedResponse: @unchecked Sendable {
     private var hasSampled = false
 
     /// Throws if an order does not suit the model.
-    init(_ order: GenerationOrder, _ constraints: Constraints?, shape: ModelShape) throws {
+    init(_ order: GenerationOrder, _ constraints: Constraints?, shape: ModelShape, pageSize: Int?)
+        throws
+    {
+        self.pageSize = pageSize
         let end = order.ids.count + order.tokenLimit
         var settings = try GenerationSettings(
             orderedWith: order.sampling, constraints, stopIDs: order.stopIDs,
@@ -61,10 +66,7 @@ final class OrderedResponse: @unchecked Sendable {
     /// - Parameter requestCount: the number of requests that share the engine.
     func nextStep(requestCount: Int, hasExperts: Bool, clock: @escaping () -> Instant) -> Step? {
         guard let head, !isHalted else { return nil }
-        let large = hasExperts ? Limits.rowsPerStep : EngineSettings.lonePromptRowCount
-        // The entry may be about to move a long prompt to several computers.
-        let mayMove = !exchange(&hasStepped, with: true) && tokenCount - position > 2 * large
-        generation.largeStepRowCount = requestCount == 1 && !mayMove ? large : nil
+        sizePromptStep(isAlone: requestCount == 1, hasExperts: hasExperts)
         generation.draftConditions.requestCount = Double(requestCount)
         let new = expectedIDs.isEmpty ? [] : generation.ids.dropFirst(expectedIDs.startIndex)
         expectedIDs = expectedIDs.starts(with: new) ? expectedIDs.dropFirst(new.count) : []
@@ -82,6 +84,19 @@ final class OrderedResponse: @unchecked Sendable {
                 generation.ids(of: next), after: generation.ids(before: next), images: nil))
         step.isLast = true
         return step
+    }
+
+    /// A prompt that is alone takes large steps. Otherwise a step ends with a KV page and is never
+    /// short, because only such a step waits for another request that is computing the same page.
+    private func sizePromptStep(isAlone: Bool, hasExperts: Bool) {
+        let large = hasExperts ? Limits.rowsPerStep : EngineSettings.lonePromptRowCount
+        // The entry may be about to move a long prompt to several computers.
+        let mayMove = !exchange(&hasStepped, with: true) && tokenCount - position > 2 * large
+        let aligned = pageSize.map { size in
+            ((position + Limits.shortStepRowCount) / size + 1) * size - position
+        }
+        generation.stepRowLimit = aligned ?? .max
+        generation.largeStepRowCount = isAlone && !mayMove ? large : aligned
     }
 
     /// Notes that the engine has run the step. One without results is then complete.

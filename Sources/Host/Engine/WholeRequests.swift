@@ -63,7 +63,8 @@ extension StageEngine {
         guard let cache = state.caches[order.request], let loaded = state.models[cache.model],
             cache.kvCache.layers == cache.forward.shape.layers,
             order.constraints.isEmpty || constraints != nil,
-            let response = try? OrderedResponse(order, constraints, shape: cache.forward.shape)
+            let response = try? OrderedResponse(
+                order, constraints, shape: cache.forward.shape, pageSize: cache.sharedPageSize)
         else {
             let isLoaded = state.caches[order.request].flatMap { state.models[$0.model] } != nil
             state.untold.append(.declining(order, isUnsuitable: isLoaded))
