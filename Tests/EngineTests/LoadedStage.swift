@@ -20,7 +20,7 @@ struct Stage {
     init(
         layers: LayerRange? = nil, cacheByteLimit: Int = 1 << 24, threadCount: Int = 1,
         keepTime: Interval = .zero, originalContextLength: Int = 0, contextLength: Int = 512,
-        isRecurrent: Bool = false
+        isRecurrent: Bool = false, group: (any TensorGroup)? = nil
     ) throws {
         var rotation = ModelShape.Rotation(base: 10_000)
         rotation.originalContextLength = originalContextLength
@@ -43,8 +43,10 @@ struct Stage {
         self.shape = shape
         self.layers = layers ?? shape.layers
         self.cacheByteLimit = cacheByteLimit
+        var kernels = Kernels(level: .detected)
+        kernels.group = group
         engine = StageEngine(
-            kernels: Kernels(level: .detected), pool: try ThreadPool(threadCount: threadCount),
+            kernels: kernels, pool: try ThreadPool(threadCount: threadCount),
             cacheByteLimit: cacheByteLimit, keepTime: keepTime, clock: clock.now)
         let pieces = shape.layers.range.map { layer in
             WeightBytes(copying: RandomModel.piece(layer + 1, shape: shape, seed: 3))

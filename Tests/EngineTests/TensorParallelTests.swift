@@ -1,8 +1,11 @@
 import CAllocations
+import Engine
 import Exchanges
 import Groups
+import Pipelines
 import Platform
 import Primitives
+import Synchronization
 import Tensors
 import TestFigures
 import TestModels
@@ -137,6 +140,37 @@ import Wire
         for _ in 0..<50 { #expect(network.run(group.kernels).outputs == expected) }
         #expect(group.measurements.last?.state == .faulty)
         #expect(group.kernels.group?.takeDoubt() == true)
+    }
+
+    /// Counts the matmuls that it is offered, and shares none.
+    private final class CountingGroup: TensorGroup {
+        let offerCount = Atomic(0)
+        var hasHelpers: Bool { true }
+
+        func multiply(count: Int, pool: any ParallelFor, product: (Int) -> PreparedProduct) -> Bool
+        {
+            offerCount.add(1, ordering: .relaxed)
+            return false
+        }
+
+        func takeDoubt() -> Bool { false }
+    }
+
+    @Test(arguments: [LayerRange(0, 2), LayerRange(2, 4), LayerRange(0, 4)], [0, 1])
+    func `helpers get no matmuls of a prompt that other stages are reading`(
+        layers: LayerRange, resultCount: Int
+    ) throws {
+        let group = CountingGroup()
+        let stage = try Stage(layers: layers, group: group)
+        try stage.open(request(1))
+        var step = Step(
+            request: request(1), index: 0, position: 0, rowCount: 24, resultCount: resultCount,
+            rows: stage.step(request(1), 0..<24).rows)
+        step.isLast = layers.upper == 4
+        group.offerCount.store(0, ordering: .relaxed)
+        _ = try #require(stage.engine.run(step))
+        let isOffered = group.offerCount.load(ordering: .relaxed) > 0
+        #expect(isOffered == (layers.count == 4 || resultCount == 1))
     }
 
     @Test func `a helper refuses weights beyond its piece`() throws {

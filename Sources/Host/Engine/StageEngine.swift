@@ -684,10 +684,14 @@ extension StageEngine {
             batch.append(segment)
         }
         // The longest RoPE tables serve all requests, because the tables agree where they overlap.
-        let forward = caches.map(\.forward).max {
-            $0.positionCountMaximum < $1.positionCountMaximum
+        var forward =
+            caches.map(\.forward).max { $0.positionCountMaximum < $1.positionCountMaximum }
+            ?? lead.forward
+        // The computers that could share its matmuls are busy with the prompt's other steps.
+        if parts.contains(where: { state.queue.entries[$0.index].isPipelined }) {
+            forward.kernels.group = nil
         }
-        let isWhole = (forward ?? lead.forward).run(
+        let isWhole = forward.run(
             lead.weights, hidden: &workspace.hidden, batch: batch, scratch: &workspace.scratch,
             pool: pool)
         if kernels.group?.takeDoubt() == true || lead.files.contains(where: \.isLost) {

@@ -58,6 +58,9 @@ package struct StepQueue: Sendable {
             earlierRowCount == 0 && step.rowCount <= Limits.shortStepRowCount
         }
 
+        /// Whether the chain's other stages work on the same prompt while this step runs.
+        package var isPipelined: Bool { step.resultCount == 0 && group.isPartial(for: step) }
+
         /// The prefix cache key of the next KV page that a prompt's step will complete, if any.
         var nextPageKey: Digest? {
             guard let pageSize, !isShort else { return nil }
@@ -126,13 +129,13 @@ package struct StepQueue: Sendable {
         hasComputed: Bool = false, isIndivisible: Bool = false, stops: [Int] = [],
         at now: Instant = .origin
     ) {
-        let isPartial = group.layers.lower > 0 || !step.isLast
         entries.append(
             Entry(
                 step: step, group: group, network: place.party.network,
                 isBackground: place.isBackground, isFiller: isOrdered && place.isBackground,
                 cameAt: now,
-                isChunked: isPartial && place.terms.loadLimit != nil && !hasExperts,
+                isChunked: group.isPartial(for: step) && place.terms.loadLimit != nil
+                    && !hasExperts,
                 digests: digests, pageSize: pageSize, hasComputed: hasComputed,
                 isIndivisible: isIndivisible, stops: stops))
     }
@@ -348,4 +351,9 @@ package struct StepQueue: Sendable {
         }
         return batch
     }
+}
+
+extension StepGroup {
+    /// Whether a step's chain has other stages.
+    fileprivate func isPartial(for step: Step) -> Bool { layers.lower > 0 || !step.isLast }
 }

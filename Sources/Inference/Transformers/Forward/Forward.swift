@@ -9,7 +9,7 @@ public import Tensors
 /// layers are split across stages, or how a thread pool divides the work.
 public struct Forward: Sendable {
     public let shape: ModelShape
-    public let kernels: Kernels
+    public var kernels: Kernels
     /// The maximum sequence length of a request.
     public let positionCountMaximum: Int
     var rotations: Rotations
