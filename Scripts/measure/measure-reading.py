@@ -19,7 +19,8 @@ from lab.household import CABLE
 from lab.isolation import isolated
 from lab.waiting import until
 
-ROUND_COUNT = 5
+# A virtual core's speed can change by half from one prompt to the next.
+ROUND_COUNT = 15
 
 
 def seconds(lab: Lab, token_count: int) -> float:
@@ -42,6 +43,8 @@ def run(lab: Lab, model: str, token_count: int) -> None:
     until("attic has joined", lambda: len(lab.reached("desk")) == 2)
     attic.await_event("ready")
     print(f"while attic copies its layers: {seconds(lab, token_count):.1f} s")
+    # Once the prompt has ended, attic copies the other layers too, to help with their matmuls.
+    time.sleep(20)
     ratios = []
     for _ in range(ROUND_COUNT):
         together = seconds(lab, token_count)
@@ -50,7 +53,8 @@ def run(lab: Lab, model: str, token_count: int) -> None:
         command(lab, "attic", "resume")
         print(f"one computer: {alone:.1f} s; two: {together:.1f} s")
         ratios.append(alone / together)
-    print(f"two are {statistics.median(ratios):.2f} times as fast")
+    low, median, high = statistics.quantiles(ratios)
+    print(f"two are {median:.2f} times as fast (quartiles {low:.2f} and {high:.2f})")
 
 
 if __name__ == "__main__":
