@@ -654,6 +654,17 @@ extension StageEngine {
         return isLarge ? Limits.rowsPerStep : PipelineSettings.batchFillRowCount
     }
 
+    /// The forward pass for a batch of one or more requests.
+    private func forward(for caches: [RequestCache], isPipelined: Bool) -> Forward {
+        // The longest RoPE tables serve all requests, because the tables agree where they overlap.
+        var forward = caches.reduce(caches[0].forward) {
+            $1.forward.positionCountMaximum > $0.positionCountMaximum ? $1.forward : $0
+        }
+        // The computers that could share its matmuls are busy with the prompt's other steps.
+        if isPipelined { forward.kernels.group = nil }
+        return forward
+    }
+
     private func runBatch(_ state: inout State, shortLimit: Int) -> [StageResult] {
         state.queue.fillRowCount = fillRowCount(state)
         let parts = state.queue.nextBatch(shortLimit: shortLimit, at: clock())
@@ -683,15 +694,8 @@ extension StageEngine {
             offset += part.rowCount * lead.forward.shape.rowSize
             batch.append(segment)
         }
-        // The longest RoPE tables serve all requests, because the tables agree where they overlap.
-        var forward =
-            caches.map(\.forward).max { $0.positionCountMaximum < $1.positionCountMaximum }
-            ?? lead.forward
-        // The computers that could share its matmuls are busy with the prompt's other steps.
-        if parts.contains(where: { state.queue.entries[$0.index].isPipelined }) {
-            forward.kernels.group = nil
-        }
-        let isWhole = forward.run(
+        let isPipelined = parts.contains { state.queue.entries[$0.index].isPipelined }
+        let isWhole = forward(for: caches, isPipelined: isPipelined).run(
             lead.weights, hidden: &workspace.hidden, batch: batch, scratch: &workspace.scratch,
             pool: pool)
         if kernels.group?.takeDoubt() == true || lead.files.contains(where: \.isLost) {
