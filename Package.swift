@@ -581,7 +581,9 @@ let package = Package(
                 "Primitives", "Tasks", "Platform", "Sandbox", "Workloads", "TestGuests",
                 "TestProcesses",
             ]),
-        tests("Sensors", ["Primitives", "Presence", "Platform", "Sensors", "TestHost"]),
+        tests(
+            "Sensors",
+            ["Primitives", "Presence", "Platform", "Sensors", "TestHost", "TestProcesses"]),
         tests(
             "Engine",
             [

@@ -17,10 +17,7 @@ private final class ScriptedActions {
         let place = try TemporaryDirectory(prefix: "bored-actions")
         let program = place.path + "/bored"
         let text = "#!/bin/sh\ncd \(place.path)\necho \"$BORED_SWARM $*\" >> calls\n\(script)\n"
-        try Files.write(Array(text.utf8), to: program + ".txt", isDurable: false)
-        // Another test's child could inherit a descriptor for writing, which would block exec.
-        let install = [program + ".txt", program]
-        try TestProcess.run("/usr/bin/install", install)
+        try TestProcess.writeScript(text, to: program)
         actions = ModelActions(
             program: program, options: ["BORED_SWARM=home"],
             store: ModelStore(path: place.path + "/models"), isAlone: isAlone,

@@ -90,9 +90,8 @@ extension ProcessMesh {
     {
         let directory = data(9)
         try Files.makeDirectory(directory)
-        try Files.write(Array("#!/bin/sh\n\(script)\n".utf8), to: directory + "/" + agent)
+        try TestProcess.writeScript("#!/bin/sh\n\(script)\n", to: directory + "/" + agent)
         return try TestProcess.shell(
-            #"chmod +x "$0"/*; PATH=$0:$PATH; exec "$@""#,
-            [directory, program, "launch", agent] + arguments)
+            #"PATH=$0:$PATH; exec "$@""#, [directory, program, "launch", agent] + arguments)
     }
 }

@@ -28,10 +28,7 @@ struct LocalNetworkTests {
             place = try TemporaryDirectory(prefix: "bored-sociable")
             let program = try BuiltProgram("bored").path
             let script = "#!/bin/sh\nBORED_NO_LOCAL_DISCOVERY=0 exec '\(program)' \"$@\"\n"
-            let file = unsafe fopen(path, "w")
-            unsafe fputs(script, file)
-            unsafe fclose(file)
-            unsafe chmod(path, 0o755)
+            try TestProcess.writeScript(script, to: path)
         }
     }
 

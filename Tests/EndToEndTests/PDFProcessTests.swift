@@ -70,7 +70,7 @@ private let hasFonts = fonts.values.allSatisfy {
             $verdict = eval(<STDIN>) ? 'allowed' : 'denied';
             print "<page><word >$verdict</word></page>";
             """
-        try Files.write(Array(reader.utf8), to: place + "/pdftotext", mode: 0o755)
+        try TestProcess.writeScript(reader, to: place + "/pdftotext")
         try Files.write([], to: place + "/private")
         for (file, expected) in [
             ("open F, '/usr/bin/env'", "allowed"), ("open F, '\(place)/private'", "denied"),

@@ -152,8 +152,7 @@ private func hasEnded(_ process: pid_t) -> Bool {
         let directory = try TemporaryDirectory(prefix: "bored-sandbox")
         let (path, real) = (directory.path, Guests.runtimeDirectory)
         let script = "#!/bin/sh\necho started >> \(path)/starts; exec \(real)/bored-sandbox serve\n"
-        try TestProcess.shell(
-            "printf %s \"$0\" > $1 && chmod +x $1", [script, path + "/bored-sandbox"])
+        try TestProcess.writeScript(script, to: path + "/bored-sandbox")
         let (workload, empty) = (workload(SandboxRuntime(directory: path)), try task(""))
         _ = try WebAssemblyVector.task.result(on: workload)
         try Files.remove(path + "/starts")
@@ -178,10 +177,8 @@ private func hasEnded(_ process: pid_t) -> Bool {
         for number: UInt64 in [0, 0, 0, 16] { reply.write(number) }
         reply.write(WebAssemblyVector.result.output)
         try Files.write(reply.bytes, to: directory.path + "/reply", isDurable: false)
-        // A script that this process wrote could be busy in another thread's child, and not start.
         let script = "#!/bin/sh\n/bin/cat \(directory.path)/reply >&0\n"
-        try TestProcess.shell(
-            "printf %s \"$0\" > $1 && chmod +x $1", [script, directory.path + "/bored-sandbox"])
+        try TestProcess.writeScript(script, to: directory.path + "/bored-sandbox")
         let workload = workload(SandboxRuntime(directory: directory.path))
         let (vector, before) = (WebAssemblyVector.task, SystemClock.now())
         #expect("\(try vector.outcome(on: workload))".contains("counts fuel differently"))

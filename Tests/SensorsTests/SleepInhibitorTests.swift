@@ -2,13 +2,14 @@ import Glibc
 import Platform
 import Primitives
 import Sensors
+import TestProcesses
 import Testing
 
 /// Runs against a mock of systemd-inhibit, which notes its process ID and its arguments.
 @Suite struct SleepInhibitorTests {
     private func inhibitor(in directory: String, running script: String) throws -> SleepInhibitor {
         let text = "#!/bin/sh\necho $$ $1 $2 >> \(directory)/calls\n\(script)\n"
-        try Files.write(Array(text.utf8), to: directory + "/systemd-inhibit", mode: 0o755)
+        try TestProcess.writeScript(text, to: directory + "/systemd-inhibit")
         return SleepInhibitor(environment: ["PATH=\(directory):/usr/bin:/bin"], busPath: directory)
     }
 

@@ -60,6 +60,15 @@ package final class TestProcess {
         try run("/bin/sh", ["-c", script] + arguments)
     }
 
+    /// Writes an executable script. Use this for every file that a test executes.
+    ///
+    /// A shell does the writing. If this process did, a child that another test starts meanwhile
+    /// would inherit the open file, and Linux does not execute a file that is open for writing.
+    package static func writeScript(_ text: String, to path: String) throws {
+        let outcome = try shell(#"printf %s "$0" > "$1" && chmod 755 "$1""#, [text, path])
+        precondition(outcome.code == 0, "Could not write \(path): \(outcome)")
+    }
+
     package var processID: pid_t { child.processID }
 
     /// The output so far.
