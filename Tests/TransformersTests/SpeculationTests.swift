@@ -23,12 +23,16 @@ import Transformers
         #expect(pipelined.speedup > 2.5 && pipelined.stepsInFlight > 2)
         #expect(plain.speedup > 1.8 && plain.stepsInFlight == 1)
         #expect(pipelined.speedup > 1.1 * plain.speedup)
-        #expect(try chain.run(records.sampled).speedup > 2)
+        let sampled = try chain.run(records.sampled)
+        #expect(sampled.speedup > 2)
+        show(chain.stageCount, "stages: greedy", pipelined, "one step", plain, "sampled", sampled)
     }
 
     @Test(arguments: [TimedChain.internet, .wifi])
     func `a better drafter nearly triples the speed`(chain: TimedChain) throws {
-        #expect(try chain.run(records.greedyByLarger).speedup >= 2.8)
+        let outcome = try chain.run(records.greedyByLarger)
+        show(chain.stageCount, "stages: larger drafter", outcome)
+        #expect(outcome.speedup >= 2.8)
     }
 
     @Test(arguments: [TimedChain.internet, .wifi])
@@ -36,6 +40,7 @@ import Transformers
         var (repeating, single) = (chain, chain)
         (repeating.conditions.repeatsDrafts, single.conditions.isPipelined) = (true, false)
         let outcome = try repeating.run(records.greedy)
+        show(chain.stageCount, "stages: recurrent", outcome)
         #expect(outcome.speedup > (try single.run(records.greedy).speedup))
         #expect(outcome.stepsInFlight > 2)
         #expect(try outcome.waste > chain.run(records.greedy).waste)
