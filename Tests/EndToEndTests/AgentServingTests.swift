@@ -64,6 +64,36 @@ import Testing
         #expect(metrics.contains(metric + "\(counts.reduce(0, +))\n"))
     }
 
+    /// Logprobs keep the sampling with the server, which then divides each prompt into steps.
+    @Test(arguments: [1, 2], [64, 160])
+    func `concurrent prompts compute their common start once`(stageCount: Int, commonCount: Int)
+        throws
+    {
+        let layers = stageCount == 1 ? [] : ["--layers", "3"]
+        try mesh.start(0, layers)
+        let first = try mesh.address(0)
+        if stageCount == 2 { try mesh.start(1, peer: first, layers) }
+        _ = try mesh.health(of: first) { $0.field("missing") == "[]" }
+        let (server, address) = try mesh.serve([
+            "--peer", first.description, "--swarm", mesh.swarm, "--data", mesh.clientData,
+            "--wait", "60",
+        ])
+        defer { server.stop() }
+        let prompts = (1...6).map {
+            Array(100..<100 + commonCount) + repeatElement(10 + $0, count: 20)
+        }
+        let body = #"{"model":"boredling","max_tokens":1,"logprobs":1,"prompt":\#(prompts)}"#
+        _ = try post("/v1/completions", body, at: address)
+        for index in 0..<stageCount {
+            let computedCount = try eventually(showing: mesh.logs) { () -> Int? in
+                let counters = try mesh.run(["counters", "--json", "--data", mesh.data(index)])
+                let counts = ["rowsRun", "rowsShared"].map { Int(counters.field($0) ?? "") ?? 0 }
+                return counts[0] + counts[1] >= 6 * (commonCount + 20) ? counts[0] : nil
+            }
+            #expect(computedCount == commonCount + 6 * 20)
+        }
+    }
+
     @Test func `a chat stays on the nodes that have its cache`() throws {
         try mesh.start(0, [])
         let first = try mesh.address(0)
