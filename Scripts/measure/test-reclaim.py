@@ -51,13 +51,11 @@ def processor_seconds(process):
 def long_case(binary, place, chance):
     """A prompt that fills most of a context of 512, and its answer."""
     words = "the mesh of idle cars runs a model while their owners sleep and".split()
-    while True:
-        text = " ".join(chance.choice(words) for _ in range(CONTEXT_WORDS))
-        case = [text, "--json", "--raw", "--seed", str(chance.randrange(1 << 30)), "--max-tokens",
-                str(TOKENS), "--temperature", "1.2"]
-        answer = recovery.ask_alone(binary, place, case)
-        if len(answer["ids"]) >= TOKENS // 2:
-            return case, answer
+    text = " ".join(chance.choice(words) for _ in range(CONTEXT_WORDS))
+    # The biases ban the two stop tokens, with which the model would soon end such a text.
+    case = [text, "--json", "--raw", "--seed", str(chance.randrange(1 << 30)), "--max-tokens",
+            str(TOKENS), "--temperature", "1.2", "--logit-bias", "0=-100", "--logit-bias", "2=-100"]
+    return case, recovery.ask_alone(binary, place, case)
 
 
 def presence(binary, data):
