@@ -13,9 +13,9 @@ ln -f "${tests%.*}" "$tests" 2> /dev/null || cp "${tests%.*}" "$tests"
 shift
 slot_count=${BORED_TEST_SLOTS:-$((2 * $(nproc)))}
 waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
-# This one compiles every OpenCL kernel into the driver's cache, before the others that wait. Among
-# them, a compilation can get so little CPU time that the driver counts as hung.
-compiling=EndToEndTests.DeviceLayerTests
+# These run before the others that wait, because their child processes need a whole core to meet a
+# deadline. One compiles every OpenCL kernel into the driver's cache, and one runs the fuzzer.
+computing='^EndToEndTests\.(DeviceLayer|Bench)Tests$'
 # These take longest, so they start first.
 long='\.(Device.*|Home|ManyHomes|NetworkSetup|Router|Trust.*)Tests$|^GatewayTests'
 # A module or suite that takes this long has hung.
@@ -63,9 +63,9 @@ if [ $# -gt 0 ]; then
 else
     "$tests" --list-tests | sed -E 's/^(EndToEndTests\.[^/]*|[^.]*).*/\1/' | sort -u \
         > "$work/all"
-    grep -Fvx "$compiling" "$work/all" > "$work/names"
+    grep -Ev "$computing" "$work/all" > "$work/names"
     run_all 1 < <(grep -Ev "$waiting" "$work/names") &
-    run_all 1 < <(grep -Fx "$compiling" "$work/all") &
+    run_all 1 < <(grep -E "$computing" "$work/all") &
     wait $!
     run_all "$slot_count" < <(grep -E "$long" "$work/names" || true
         grep -E "$waiting" "$work/names" | grep -Ev "$long") &
