@@ -8,7 +8,7 @@ Real node processes on loopback. Usage: Scripts/measure/test-reclaim.py [--binar
   rest   The processor time of a paused node.
   owner  A job of the owner, in turn with and without a working node beside it.
   large  A node with a larger random model is paused while it computes a prompt for others, `--runs`
-         times: the time until its computing threads stop, and the memory that it keeps. Needs numpy,
+         times: the time until its computing threads stop, and until its memory is free. Needs numpy,
          and a tokenizer.json of 512 pieces.
 Exit code: 0 all texts equal, 1 a difference or a failure.
 """
@@ -195,7 +195,7 @@ def large(binary, place, runs, tokenizer, shape, chance):
         serving.run(binary, ["model", "import", place + "/model", "--name", "random", "--data",
                              f"{place}/{name}", "--json"])
     shutil.rmtree(place + "/model")
-    failures, last, kept = 0, [], []
+    failures, last, back, kept = 0, [], [], []
     try:
         for index in range(2):
             data = f"{place}/large{index}"
@@ -209,7 +209,7 @@ def large(binary, place, runs, tokenizer, shape, chance):
             address = address or serving.listening(data)
         for number in range(runs):
             problem = reclaim_large(
-                binary, place, fleet, swarm, layers, address, chance, last, kept)
+                binary, place, fleet, swarm, layers, address, chance, last, back, kept)
             if problem:
                 failures += 1
                 print(f"large, run {number}: {problem}", flush=True)
@@ -220,8 +220,9 @@ def large(binary, place, runs, tokenizer, shape, chance):
     if last:
         print(f"{shape}, all {layers} layers, paused while it computes: {len(last)} texts equal; last "
               f"processor time of its computing threads {statistics.median(last):.0f} ms after the "
-              f"word, {max(last):.0f} ms at most; memory of its own down to "
-              f"{max(kept) / 1024:.0f} MiB", flush=True)
+              f"word, {max(last):.0f} ms at most; resident memory down to "
+              f"{max(kept) / 1024:.0f} MiB after {statistics.median(back):.0f} ms, {max(back):.0f} ms "
+              "at most", flush=True)
     return failures
 
 
@@ -232,7 +233,7 @@ def held_layers(place, index):
     return bool(words) and '"event":"ready"' in words[-1]
 
 
-def reclaim_large(binary, place, fleet, swarm, layers, address, chance, last, kept):
+def reclaim_large(binary, place, fleet, swarm, layers, address, chance, last, back, kept):
     deadline = time.time() + 120
     while not all(held_layers(place, index) for index in range(2)):
         if time.time() > deadline:
@@ -258,27 +259,26 @@ def reclaim_large(binary, place, fleet, swarm, layers, address, chance, last, ke
         return "the text was over before"
     time.sleep(chance.uniform(0, 0.4))
     node, data = fleet[busy], f"{place}/large{busy}"
-    spent = computing_nanoseconds(node)
+    full, spent = resident(node), computing_nanoseconds(node)
     start = say_pause(data)
-    stopped = start
+    stopped, given = start, None
     while time.monotonic() < start + 3:
         now, used = time.monotonic(), computing_nanoseconds(node)
         if used > spent + 200_000:
             stopped, spent = now, used
+        if given is None and resident(node) < full / 4:
+            given = now
         time.sleep(0.002)
     answer = json.loads(process.communicate(timeout=300)[0].strip().splitlines()[-1])
     subprocess.run([binary, "resume", "--data", data], stdout=subprocess.DEVNULL)
     if answer.get("ids") != alone["ids"]:
         return f"alone {alone['ids']}, mesh {answer}"
+    if given is None:
+        return f"{full} KiB before the word, {resident(node)} KiB 3 s after it"
     last.append(1000 * (stopped - start))
-    kept.append(resident_own(node))
+    back.append(1000 * (given - start))
+    kept.append(resident(node))
     return None
-
-
-def resident_own(process):
-    """Kibibytes that are no file's."""
-    with open(f"/proc/{process.pid}/status") as file:
-        return next(int(line.split()[1]) for line in file if line.startswith("RssAnon"))
 
 
 def main():
