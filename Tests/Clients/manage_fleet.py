@@ -158,8 +158,8 @@ def a_computer_says_who_can_use_it(tab: Tab, address: str) -> None:
         click(tab, page)
         shows(tab, "#exposure code", "bored close")
     look(tab, "open")
-    tab.value("localStorage.clear()")
-    visit(tab, f"{address}#computers")
+    # Another origin has no owner token. Clearing the storage would race with a poll that stores it.
+    visit(tab, address.replace("//", "//visitor.") + "#computers")
     click(tab, "#add-computer")
     shows(tab, "#join-form, #phone, #steps li:nth-child(2)", "On desk, get a code. bored invite")
 
