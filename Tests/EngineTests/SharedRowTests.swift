@@ -17,15 +17,15 @@ import Transformers
         let expected = try reference.run(first, 0..<200)
         let rowByteCount = stage.shape.hiddenSize * 4
         #expect(try stage.run(first, 0..<150) == Array(expected[..<(150 * rowByteCount)]))
-        #expect(stage.engine.cacheFigures.knownPageCount == 4)
+        #expect(stage.engine.cacheFigures.knownPageCount == 5)
         let answer = try #require(
             stage.engine.run(stage.step(second, rowsOf: first, 0..<140)))
         #expect(answer.output == Array(expected[..<(140 * rowByteCount)]))
         let figures = stage.engine.cacheFigures
-        #expect(figures.sharedRowCount == 128)
-        // Each request has five pages, four of which are shared.
-        #expect(figures.pageCount == 6)
-        // The second request rolls back into a shared page and overwrites it and the next one.
+        #expect(figures.sharedRowCount == 140)
+        // The requests share all five pages, although the last is not full.
+        #expect(figures.pageCount == 5)
+        // The second request rolls back into a shared page and overwrites it and the next two.
         _ = try #require(stage.engine.run(stage.step(second, 70..<110)))
         #expect(stage.engine.cacheFigures.pageCount == 8)
         // The first request is unaffected.
@@ -35,10 +35,9 @@ import Transformers
         let third = try #require(
             stage.engine.run(stage.step(request(3), rowsOf: first, 0..<200)))
         #expect(third.output == expected)
-        // Shared: four pages of the second request's 140 tokens, and six of the third's 200.
-        #expect(stage.engine.cacheFigures.sharedRowCount == 128 + 192)
-        #expect(stage.engine.counters.rowsShared == 128 + 192)
-        #expect(stage.engine.counters.rowsRun == 150 + 12 + 40 + 50 + 8)
+        #expect(stage.engine.cacheFigures.sharedRowCount == 140 + 200)
+        #expect(stage.engine.counters.rowsShared == 140 + 200)
+        #expect(stage.engine.counters.rowsRun == 150 + 40 + 50)
         for id in [first, second, request(3)] { stage.engine.close(id) }
         var rest = stage.engine.cacheFigures
         rest.sharedRowCount = 0
@@ -72,6 +71,54 @@ import Transformers
         while runRound() != .rest {}
         #expect(stage.engine.counters.rowsRun == 160 + 6 * 32)
         #expect(cachedCounts.sorted() == [0, 160, 160, 160, 160, 160])
+    }
+
+    /// Steps end anywhere, as a slow link or a head start makes them, and arrive at any time.
+    @Test(arguments: 1...12 as ClosedRange<UInt64>, [false, true])
+    func `compute their common start once, however it is divided into steps`(
+        seed: UInt64, isLast: Bool
+    ) throws {
+        var random = SeededRandom(seed: seed)
+        let (stage, alone, ids) = (try Stage(), try Stage(), (1...6).map { request($0) })
+        func step(_ id: RequestID, _ rows: Range<Int>) -> Step {
+            var step = stage.step(id, rows) { $0 < 160 ? ids[0] : id }
+            (step.isLast, step.resultCount) = (isLast, rows.upperBound == 180 ? 1 : 0)
+            return step
+        }
+        var outputs: [RequestID: [UInt8]] = [:]
+        func runRound() -> ComputeRound {
+            stage.engine.runRound(mayDelay: false) { result in
+                guard case .computed(let step, let output?, _) = result else { return }
+                outputs[step.request, default: []] += output
+            }
+        }
+        for id in ids { try stage.open(id) }
+        var positions = ids.map { _ in 0 }
+        while positions.contains(where: { $0 < 180 }) {
+            let index = random.below(ids.count)
+            let rows = positions[index]..<min(180, positions[index] + 1 + random.below(32))
+            if !rows.isEmpty { stage.engine.submit(step(ids[index], rows)) }
+            positions[index] = rows.upperBound
+            if random.below(4) == 0 { _ = runRound() }
+        }
+        while runRound() != .rest {}
+        #expect(stage.engine.counters.rowsRun == 160 + 6 * 20)
+        for id in ids {
+            try alone.open(id)
+            #expect(outputs[id] == alone.engine.run(step(id, 0..<180))?.output)
+            alone.engine.close(id)
+        }
+    }
+
+    @Test func `still find a page after another has gone on from its middle`() throws {
+        let stage = try Stage()
+        for number in 1...3 as ClosedRange<UInt64> { try stage.open(request(number)) }
+        _ = try stage.run(request(1), 0..<64)
+        let branch = stage.step(request(2), 0..<20) { request($0 < 10 ? 1 : 2) }
+        _ = try #require(stage.engine.run(branch))
+        _ = try stage.run(request(2), 20..<21)
+        _ = try #require(stage.engine.run(stage.step(request(3), rowsOf: request(1), 0..<10)))
+        #expect(stage.engine.counters.rowsShared == 10 + 10)
     }
 
     /// An earlier request has left the first `start` tokens in the prefix cache.

@@ -444,7 +444,10 @@ public final class DistributedGeneration {
         }
         isResting = now < nextAt
         if isResting || placeOrder(request, on: &loop) { return }
-        let endsWithPages = generation.hasPromptRows && sizeSteps(of: request, loop.node, at: now)
+        if generation.hasPromptRows {
+            generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: now)
+            generation.largeStepRowCount = largeStepRowCount(loop.node.conditions(of: request))
+        }
         if let drafts {
             generation.draftConditions = draftConditions(loop.node.conditions(of: request))
             let own: SharedCacheAccess = { [engine = loop.engine] in
@@ -452,7 +455,7 @@ public final class DistributedGeneration {
             }
             drafts.serve(&generation, cache: privateSequence?.cacheAccess ?? own)
         }
-        while let (rows, step) = waiting ?? nextStep(of: request, endsWithPages, &buffers) {
+        while let (rows, step) = waiting ?? nextStep(of: request, &buffers) {
             waiting = (rows, step)
             // Stages may have cached the prompt in an earlier chat turn, but not the per-token
             // outputs that prompt logprobs need.
@@ -466,30 +469,13 @@ public final class DistributedGeneration {
         }
     }
 
-    /// Sizes a prompt's next steps, and returns whether each should instead end with a KV page.
-    ///
-    /// Only such a step waits for another request that is computing the same page. Steps that
-    /// shrink toward the end help only a prompt that is alone on a pipeline.
-    private func sizeSteps(of request: RequestID, _ node: borrowing Node, at now: Instant) -> Bool {
-        generation.stepRowLimit = node.stepRowLimit(of: request, at: now)
-        generation.largeStepRowCount = largeStepRowCount(node.conditions(of: request))
-        let limit = min(generation.stepRowLimit, generation.settings.prefillRowCount)
-        let isPipeline = answer.chain.count > 1 || privateLayers != nil
-        return generation.largeStepRowCount == nil && !hasRecurrentState
-            && limit >= KeyValueLayout.pagePositionCountDefault
-            && (concurrentCount > 1 || !isPipeline)
-    }
-
-    /// The tokens that have been read, or are in flight.
-    private var sentTokenCount: Int { inFlight.reduce(readTokenCount) { $0 + $1.rows.count } }
-
     /// Only a prompt that has its computers to itself takes large steps.
     private func largeStepRowCount(_ chain: ChainConditions) -> Int? {
         guard tags != nil || isLocal, concurrentCount == 1, chain.requestCount < 2 else {
             return nil
         }
         return expertSteps?.rowCount(
-            left: generation.ids.count - sentTokenCount,
+            left: inFlight.reduce(generation.ids.count - readTokenCount) { $0 - $1.rows.count },
             stageCount: max(1, answer.chain.count), rowsPerSecond: chain.rowsPerSecond,
             mayHaveSlowLink: generation.stepRowLimit != .max)
     }
@@ -507,14 +493,9 @@ public final class DistributedGeneration {
     }
 
     /// Embeds the tokens of the next step, if one is due.
-    private func nextStep(of request: RequestID, _ endsWithPage: Bool, _ buffers: inout HeadBuffers)
+    private func nextStep(of request: RequestID, _ buffers: inout HeadBuffers)
         -> (rows: Generation.Rows, step: Step)?
     {
-        if endsWithPage {
-            let size = KeyValueLayout.pagePositionCountDefault
-            generation.stepRowLimit = size - sentTokenCount % size
-            generation.largeStepRowCount = generation.stepRowLimit
-        }
         guard let rows = generation.nextRows(at: SystemClock.now()) else { return nil }
         let (ids, images) = (generation.ids(of: rows), generation.images)
         var step = Step(

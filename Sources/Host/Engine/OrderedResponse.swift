@@ -9,8 +9,6 @@ package import Transformers
 final class OrderedResponse: @unchecked Sendable {
     private let request: RequestID
     private let seat: Int
-    /// The positions in a KV page, if the request can share other requests' pages.
-    private let pageSize: Int?
     private var constraints: Constraints?
     private let drafter: PromptLookup?
     private var generation: Generation
@@ -28,10 +26,7 @@ final class OrderedResponse: @unchecked Sendable {
     private var hasSampled = false
 
     /// Throws if an order does not suit the model.
-    init(_ order: GenerationOrder, _ constraints: Constraints?, shape: ModelShape, pageSize: Int?)
-        throws
-    {
-        self.pageSize = pageSize
+    init(_ order: GenerationOrder, _ constraints: Constraints?, shape: ModelShape) throws {
         let end = order.ids.count + order.tokenLimit
         var settings = try GenerationSettings(
             orderedWith: order.sampling, constraints, stopIDs: order.stopIDs,
@@ -86,17 +81,12 @@ final class OrderedResponse: @unchecked Sendable {
         return step
     }
 
-    /// A prompt that is alone takes large steps. Otherwise a step ends with a KV page and is never
-    /// short, because only such a step waits for another request that is computing the same page.
+    /// A prompt that is alone takes large steps.
     private func sizePromptStep(isAlone: Bool, hasExperts: Bool) {
         let large = hasExperts ? Limits.rowsPerStep : EngineSettings.lonePromptRowCount
         // The entry may be about to move a long prompt to several computers.
         let mayMove = !exchange(&hasStepped, with: true) && tokenCount - position > 2 * large
-        let aligned = pageSize.map { size in
-            ((position + Limits.shortStepRowCount) / size + 1) * size - position
-        }
-        generation.stepRowLimit = aligned ?? .max
-        generation.largeStepRowCount = isAlone && !mayMove ? large : aligned
+        generation.largeStepRowCount = isAlone && !mayMove ? large : Limits.promptStepRowCount
     }
 
     /// Notes that the engine has run the step. One without results is then complete.

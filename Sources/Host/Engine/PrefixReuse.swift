@@ -41,7 +41,8 @@ extension StageEngine {
         return complete.map { answer($0, caches[$0.step.request]) }
     }
 
-    /// Adds the KV cache pages that a batch has just filled to the prefix cache.
+    /// Adds the KV pages that a batch has just filled to the prefix cache, and a prompt's last page
+    /// as far as it goes. A request that has waited for those tokens takes them in the next round.
     func publish(_ parts: [StepQueue.Part], _ outputs: [[UInt8]], _ state: inout State) {
         for (part, output) in zip(parts, outputs) where !part.isEarlier {
             let entry = state.queue.entries[part.index]
@@ -51,6 +52,9 @@ extension StageEngine {
             let size = cache.kvCache.pagePositionCount
             for index in (end - part.rowCount) / size..<end / size {
                 cache.publish(index, rows: index * size..<(index + 1) * size)
+            }
+            if cache.sharesEveryToken(of: entry.step), end % size > 0 {
+                cache.publish(end / size, rows: end - end % size..<end, isGrowing: true)
             }
             cache.recent.trim()
         }
@@ -88,15 +92,23 @@ extension StageEngine {
 }
 
 extension StageEngine.RequestCache {
+    /// Whether other requests can go on from any token of a step. A response's tokens are too
+    /// rarely shared, and recurrent layers would need their state too.
+    func sharesEveryToken(of step: Step) -> Bool {
+        let isResponse =
+            isDecoding && step.resultCount > 0 && step.rowCount <= Limits.shortStepRowCount
+        return !isResponse && !kvCache.hasStates
+    }
+
     /// Adds one page of a request's KV cache to the prefix cache, if the prefix hashes of all its
     /// tokens are known.
-    func publish(_ page: Int, rows: Range<Int>) {
+    func publish(_ page: Int, rows: Range<Int>, isGrowing: Bool = false) {
         guard prefix.digests.count >= rows.upperBound else { return }
         let output = recent.output(of: rows)
         kvCache.publish(
             page: page, digests: Array(prefix.digests[rows]),
             // The last stage is only ever asked for the final token of a prompt step.
-            output: Array(isLast ? output.suffix(rowByteCount) : output))
+            output: Array(isLast ? output.suffix(rowByteCount) : output), isGrowing: isGrowing)
     }
 
     /// Saves a snapshot of a request's recurrent layer state, as of its latest token, in the prefix

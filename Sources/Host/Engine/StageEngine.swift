@@ -154,8 +154,6 @@ public final class StageEngine: Sendable {
         /// Whether each of the request's tokens carries values that tell layers about images.
         var hasImageValues: Bool { rowByteCount > forward.shape.rowSize * 4 }
         var hasExperts: Bool { forward.shape.feedForward.experts.usedCount > 0 }
-        /// The positions in a KV page, or nil if another request's pages are not enough to go on.
-        var sharedPageSize: Int? { kvCache.hasStates ? nil : kvCache.pagePositionCount }
     }
 
     /// Buffers of a forward pass, shared by all requests of a model.
@@ -629,7 +627,7 @@ extension StageEngine {
         state.queue.add(
             step, group: group, place: cache.place, isOrdered: cache.response != nil,
             hasExperts: cache.hasExperts, digests: digests,
-            pageSize: cache.sharedPageSize,
+            pageSize: cache.sharesEveryToken(of: step) ? cache.kvCache.pagePositionCount : nil,
             hasComputed: cache.firstComputedPosition != nil,
             isIndivisible: joins?.contains(true) == true,
             stops: cache.blocks?.stops(in: step) ?? [], at: cameAt)

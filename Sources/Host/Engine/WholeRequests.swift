@@ -64,7 +64,7 @@ extension StageEngine {
             cache.kvCache.layers == cache.forward.shape.layers,
             order.constraints.isEmpty || constraints != nil,
             let response = try? OrderedResponse(
-                order, constraints, shape: cache.forward.shape, pageSize: cache.sharedPageSize)
+                order, constraints, shape: cache.forward.shape)
         else {
             let isLoaded = state.caches[order.request].flatMap { state.models[$0.model] } != nil
             state.untold.append(.declining(order, isUnsuitable: isLoaded))

@@ -7,7 +7,7 @@ package import Primitives
 /// equal shares of each batch, however many requests each has. Background prompts come last, and
 /// take only small chunks while the stage has an interactive request. The steps of background
 /// orders, for which no other computer waits, then only fill what it leaves. Of prompts that are
-/// about to compute the same KV page, one runs, and the others then find it in the prefix cache.
+/// about to compute the same tokens, one runs, and the others then find it in the prefix cache.
 package struct StepQueue: Sendable {
     /// A step that is waiting at a stage, and how many of its tokens have run.
     package struct Entry: Sendable {
@@ -25,7 +25,7 @@ package struct StepQueue: Sendable {
         /// The prefix cache key for each token of a waiting step: the hash of the request's
         /// activations up to that token. Empty if unknown.
         package var digests: [Digest] = []
-        /// The positions in a KV page, or nil if another request's pages are not enough to go on.
+        /// The positions in a KV page, or nil if the step can't share a page that is being filled.
         var pageSize: Int?
         /// Whether the stage has computed any of the request's tokens.
         var hasComputed = false
@@ -61,11 +61,11 @@ package struct StepQueue: Sendable {
         /// Whether the chain's other stages work on the same prompt while this step runs.
         package var isPipelined: Bool { step.resultCount == 0 && group.isPartial(for: step) }
 
-        /// The prefix cache key of the next KV page that a prompt's step will complete, if any.
-        var nextPageKey: Digest? {
-            guard let pageSize, !isShort else { return nil }
-            let last = rowCount + pageSize - 1 - (step.position + rowCount) % pageSize
-            return last < digests.count ? digests[last] : nil
+        /// The prefix cache keys of a prompt's next tokens, up to the end of their KV page.
+        var nextKeys: ArraySlice<Digest> {
+            guard let pageSize else { return [] }
+            let room = pageSize - (step.position + rowCount) % pageSize
+            return digests.dropFirst(rowCount).prefix(room)
         }
 
         /// The input activations of a waiting step's next `count` tokens, to put into a batch.
@@ -166,18 +166,28 @@ package struct StepQueue: Sendable {
         }
     }
 
-    /// Keeps one of the steps that would compute the same KV page. A request that has begun to
-    /// compute goes on, because only the leading tokens of the others can be reported as cached.
+    /// Keeps one of the steps whose next tokens agree up to the end of their page or either step.
+    /// A request that has begun to compute goes on, because only the leading tokens of the others
+    /// can be reported as cached.
     private func withoutRepeats(_ indexes: [Int]) -> [Int] {
         func rank(_ index: Int) -> Int {
             (entries[index].isBackground ? 2 : 0) + (entries[index].hasComputed ? 0 : 1)
         }
-        let chosen = Dictionary(
-            indexes.compactMap { index in entries[index].nextPageKey.map { ($0, index) } }
-        ) { rank($1) < rank($0) ? $1 : $0 }
-        return indexes.filter { index in
-            entries[index].nextPageKey.map { chosen[$0] == index } ?? true
+        let prompts = indexes.filter { !entries[$0].nextKeys.isEmpty }
+        guard prompts.count > 1 else { return indexes }
+        // The keys of the steps that run, by their first key.
+        var running: [Digest: [ArraySlice<Digest>]] = [:]
+        var repeats = Set<Int>()
+        for index in prompts.sorted(by: { rank($0) < rank($1) }) {
+            let keys = entries[index].nextKeys
+            let first = keys[keys.startIndex]
+            // A key covers all tokens up to its own.
+            let isRepeat = running[first, default: []].contains {
+                $0.prefix(keys.count).last == keys.prefix($0.count).last
+            }
+            if isRepeat { repeats.insert(index) } else { running[first, default: []].append(keys) }
         }
+        return indexes.filter { !repeats.contains($0) }
     }
 
     /// Whether a step only gets what live requests leave.

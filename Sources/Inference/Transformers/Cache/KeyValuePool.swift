@@ -221,13 +221,13 @@ public final class KeyValuePool {
     /// Adds a page to the prefix cache. If an equivalent page is already cached, retains and
     /// returns that page instead.
     func publish(
-        _ page: KeyValuePage, digests: [Digest], output: [UInt8]
+        _ page: KeyValuePage, digests: [Digest], output: [UInt8], isGrowing: Bool
     ) -> (key: Digest, page: KeyValuePage)? {
         guard let last = digests.last else { return nil }
         let output = makeRoom(output.count) ? output : []
         let key = prefixes.pageKey(of: last) ?? last
         guard let found = prefixes.retain(key) else {
-            prefixes.add(page, digests: digests, output: output)
+            prefixes.add(page, digests: digests, output: output, isGrowing: isGrowing)
             return nil
         }
         if key == last { prefixes.extendOutput(of: key, to: output) }
@@ -277,7 +277,7 @@ public final class KeyValuePool {
 
 /// An index of KV cache pages by the input that produced them, which lets requests with a common
 /// prefix skip recomputing it. Pages are reference counted, and unreferenced pages are retained for
-/// a limited time. Every page is full, except for the last page of a finished request.
+/// a limited time. Every page is full, except for the last page of a prompt or a finished request.
 ///
 /// A prefix digest is the hash of a request's input up to and including a given token. A page's key
 /// is the prefix digest of its last token. A page can also be looked up by the prefix digest of any
@@ -343,12 +343,15 @@ struct PrefixCache {
     }
 
     /// Inserts a new KV page into the prefix cache, with a reference count of one.
-    mutating func add(_ page: KeyValuePage, digests: [Digest], output: [UInt8]) {
+    mutating func add(_ page: KeyValuePage, digests: [Digest], output: [UInt8], isGrowing: Bool) {
         guard let key = digests.last else { return }
         precondition(pages[key] == nil)
         pages[key] = Page(page: page, digests: digests, output: output, referenceCount: 1)
-        // Supersedes pages that start with the same tokens, because the new page outlives them.
-        for digest in digests { pageKeys[digest] = key }
+        // Supersedes pages that start with the same tokens, because it outlives them. A growing
+        // page may not, so it supersedes only its own earlier parts.
+        for digest in digests where !isGrowing || pageKeys[digest].map(digests.contains) ?? true {
+            pageKeys[digest] = key
+        }
         outputByteCount += output.count
     }
 

@@ -272,7 +272,10 @@ public final class RequestKVCache {
     ///   - digests: for each token in the page, the hash of the input up to and including it. The
     ///     last page may be partly filled.
     ///   - output: the output activations to cache, for all of the page's tokens or only the last.
-    public func publish(page index: Int, digests: [Digest], output: [UInt8]) {
+    ///   - isGrowing: whether the request will append to the page, and so take it out again.
+    public func publish(
+        page index: Int, digests: [Digest], output: [UInt8], isGrowing: Bool = false
+    ) {
         guard let pool, pageKeys[index] == nil,
             index * pagePositionCount + digests.count <= positionCount
         else { return }
@@ -280,7 +283,7 @@ public final class RequestKVCache {
         pageKeys[index] = digests.last
         guard
             let known = pool.publish(
-                keyValues.pages[index], digests: digests, output: output)
+                keyValues.pages[index], digests: digests, output: output, isGrowing: isGrowing)
         else {
             return
         }
