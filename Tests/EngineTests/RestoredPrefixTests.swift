@@ -221,6 +221,25 @@ import Wire
         #expect(chain.restoredCounts == [128, 256] && chain.migrationCount == 1)
     }
 
+    @Test(arguments: [ImageModel.Kind.plain, .recurrent], [1, 3])
+    func `includes the running request, once all of its stages are lost`(
+        kind: ImageModel.Kind, stageCount: Int
+    ) throws {
+        let model = try small(kind)
+        let chain = try chain(model, bounds: stageCount == 1 ? [0, 3] : nil)
+        chain.plan = [(4, { chain in for stage in 0..<stageCount { chain.kill(stage: stage) } })]
+        try ask(chain, model, prompt + prompt)
+        #expect(chain.restoredCounts == [0, 256])
+    }
+
+    @Test func `is not searched for while a stage still has its cache`() throws {
+        let model = try small()
+        let chain = try chain(model)
+        chain.plan = [(4, { $0.kill(stage: 1) })]
+        try ask(chain, model, prompt + prompt)
+        #expect(chain.restoredCounts == [0] && chain.losses.count == 1)
+    }
+
     @Test func `has the file names and keys of the specification`() throws {
         let (model, vectors) = (try small(), try ByteVectors("blocks.json"))
         try ask(chain(model), model, prompt)

@@ -179,12 +179,13 @@ extension ChainClient {
             return
         }
         let resumeIndex = request.resumePoint(before: 0).index
-        guard request.search == nil,
+        guard request.search == nil, !request.mayRestoreLostCaches,
             request.order.map({ $0.order.seat == request.stages[0].seat }) ?? true,
             request.supportsTentativeSteps || request.history.lastTentativeIndex < resumeIndex
         else {
             // An older stage can't resend a step that a later one has overwritten, a search for a
             // prefix may have lost a question or an answer, and an order leaves nothing to replay.
+            // Restoring is faster than a replay, but possible only before the first step.
             requests[number] = request
             return rewind(number, at: now)
         }

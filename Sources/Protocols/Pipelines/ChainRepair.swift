@@ -195,7 +195,7 @@ extension ChainClient {
         guard var request = requests[number] else { return }
         counters.requestsRewound += 1
         request.isRewinding = true
-        (request.search, request.order) = (nil, nil)
+        (request.search, request.order, request.promptTagCount) = (nil, nil, 0)
         request.inFlight = []
         request.arrived = OrderedTable()
         request.nextPosition = 0

@@ -98,6 +98,15 @@ extension ChainClient {
     }
 }
 
+extension ClientRequest {
+    /// Whether all stages are new replacements, which may find blocks of the request on a disk. A
+    /// replay would have them compute every token again.
+    var mayRestoreLostCaches: Bool {
+        promptTagCount > 0 && nextPosition > Limits.blockPositionCount
+            && stages.allSatisfy { !$0.isRebuilt && $0.taggedCount == 0 }
+    }
+}
+
 extension AssignedStage {
     fileprivate mutating func send(
         _ tags: [UInt64], of id: RequestID, limit: Int, into outgoing: inout MessageQueue
