@@ -21,6 +21,7 @@ import Wire
         var hasNode = false
         var refusal: OwnerHolding.State?
         var hasLongPrompt = false
+        var loss: StageLoss?
         var waited = Interval.seconds(1)
     }
 
@@ -29,7 +30,7 @@ import Wire
     private static let gap = LayerRange(8, 12)
     private let model = PieceModel(name: "twelve", layerCount: 12)
 
-    private func remedy(in situation: Situation) throws -> Remedy {
+    private func options(in situation: Situation) throws -> LocalOptions {
         var settings = NodeSettings(swarm: SwarmKey(name: "test"), firstSequence: 1)
         settings.runsOwnLayers = true
         settings.memoryByteCount = UInt64(situation.memory * PieceModel.pieceByteCount)
@@ -48,6 +49,9 @@ import Wire
             id, model: model.digest, layerCount: 12, hiddenSize: 1, positionLimit: 8,
             patience: .seconds(5), at: .origin)
         router.add(request, loadsHere: true, at: .origin)
+        if let loss = situation.loss {
+            router.stagesLost([loss], sequences: [1], in: id, hasOpened: true, at: .origin)
+        }
         var options = LocalOptions(
             for: try #require(router[id]), catalog: catalog, settings: settings)
         options.node = situation.hasNode ? LocalOptions.LocalNode(Self.node) : nil
@@ -55,9 +59,25 @@ import Wire
             situation.free.map { UInt64($0 * PieceModel.pieceByteCount) } ?? total
         options.hasLongPrompt = situation.hasLongPrompt
         options.refusal = situation.refusal
-        return Remedy(
-            for: [Self.gap], layout: situation.layout, options: options,
+        return options
+    }
+
+    private func remedy(in situation: Situation) throws -> Remedy {
+        Remedy(
+            for: [Self.gap], layout: situation.layout, options: try options(in: situation),
             at: .origin + situation.waited)
+    }
+
+    @Test(arguments: [
+        (LossCause.silent, true), (.unreachable, true), (.failed(.unknownRequest), true),
+        (.refused(.leaving), false), (.failed(.memory), false),
+    ])
+    func `a crash of the local node is named as the cause`(cause: LossCause, isCrash: Bool) throws {
+        var loss = StageLoss(node: Self.node, layers: Self.whole, cause: cause)
+        let own = try options(in: Situation(hasNode: true, loss: loss))
+        #expect(own.crashedStage == (isCrash ? loss : nil))
+        loss.node = SeededIdentity(2, at: .numbered(2)).id
+        #expect(try options(in: Situation(hasNode: true, loss: loss)).crashedStage == nil)
     }
 
     @Test(arguments: [

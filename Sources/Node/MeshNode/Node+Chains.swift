@@ -261,6 +261,7 @@ extension Node {
         let options = localOptions(for: request, at: now)
         let isLoading = options.entry?.isLoading == true || options.isNodeLoading
         if isCutOff(at: now), !request.isLocal, !isLoading { return .noPeerResponds }
+        if let loss = options.crashedStage, !isLoading { return .failed(.stageLost(loss)) }
         if let obstacle = planner.obstacle(to: missing, isLoadingHere: isLoading) {
             // Provider records outlive a household's computer, whose absence is the real cause.
             guard case .failed(.stageLost(let loss)) = obstacle, authority.hasFixedMembers,
@@ -275,11 +276,9 @@ extension Node {
         if isBlockedByPins(model) { return .memoryInUse }
         let holders = holders(of: model, at: now)
         let absence = holders.absence(of: missing) { pieceCore.manifest($0)?.manifest.name }
-        if case .layersMissing = absence, let lack = options.shortage { return lack }
-        guard case .layersMissing = absence, let manifest = pieceCore.manifest(model)?.manifest,
-            holders.isCrowdedOut(manifest)
-        else { return absence }
-        return .memoryInUse
+        guard case .layersMissing = absence else { return absence }
+        let isCrowdedOut = pieceCore.manifest(model).map { holders.isCrowdedOut($0.manifest) }
+        return options.shortage ?? (isCrowdedOut == true ? .memoryInUse : absence)
     }
 
     /// Whether all of an operator's nodes have fallen silent. A household's few computers may well

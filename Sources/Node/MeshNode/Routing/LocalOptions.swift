@@ -1,5 +1,5 @@
 package import Circle
-internal import Pipelines
+package import Pipelines
 internal import Placement
 package import Primitives
 package import Wire
@@ -72,6 +72,15 @@ package struct LocalOptions: Sendable {
     }
 
     // MARK: the local node
+
+    /// The request's stage on the local node, if that has crashed. The node's last state would
+    /// blame a suspension, which never keeps it from computing for its owner.
+    package var crashedStage: StageLoss? {
+        guard let loss = request.lastLoss, loss.node == node?.id, node?.state?.presence != .leaving,
+            loss.cause.suggestsNodeIsDown || loss.cause == .failed(.unknownRequest)
+        else { return nil }
+        return loss
+    }
 
     /// The local node, if it is the better place for the request's layers.
     var suitableNode: LocalNode? {
