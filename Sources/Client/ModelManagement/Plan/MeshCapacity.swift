@@ -73,7 +73,7 @@ public struct MeshCapacity {
         if isInterrupted { throw ModelManagementError.interrupted }
         guard report != nil else { throw ModelManagementError.noResponse(peers) }
         guard !lines.isEmpty else { return }
-        nodes = lines.map { Self.node($0, manifests) }
+        nodes = lines.map { Self.node($0, manifests, isLocal: $0.state.id == localNode) }
         olderIDs = Set(lines.filter { $0.software == nil }.map(\.state.id.description))
         firstVersionIDs = Set(
             lines.filter { $0.software?.release == "0.1.0" }.map(\.state.id.description))
@@ -162,12 +162,12 @@ public struct MeshCapacity {
             })
     }
 
-    private static func node(_ line: HealthReport.NodeLine, _ manifests: [Digest: ModelManifest])
-        -> PlanNode
-    {
+    private static func node(
+        _ line: HealthReport.NodeLine, _ manifests: [Digest: ModelManifest], isLocal: Bool
+    ) -> PlanNode {
         let state = line.state
         var node = PlanNode(id: state.id.description, memoryByteCount: state.memoryMebibytes << 20)
-        node.name = line.name
+        (node.name, node.isLocal) = (line.name, isLocal)
         node.busyReason = state.isWorking ? nil : state.presence.word
         node.otherModelsByteCount = state.memoryUsedMebibytes << 20
         // A node that did not answer a ping in time is at least that far away.

@@ -7,6 +7,8 @@ public struct PlanNode: Hashable, Sendable {
     public var id: String?
     /// The name by which the user's fleet knows the node.
     public var name: String?
+    /// Whether the node runs on this computer, whose speed the plan measures.
+    public var isLocal = false
     /// Why a node takes no work at present, such as `user active`; nil if it is idle.
     public var busyReason: String?
     /// The memory that a node offers for weights, and how much of it other models occupy.

@@ -145,7 +145,9 @@ extension ModelPlan {
             var notes = node.busyReason.map { ["busy now (\($0))"] } ?? []
             if readsExperts(stage) { notes.append("reads experts from disk") }
             if displacesOthers(stage) { notes.append("must unload other models") }
-            if node.bytesPerSecond == nil, speed != nil { notes.append("speed assumed") }
+            if node.bytesPerSecond == nil, !node.isLocal, speed != nil {
+                notes.append("speed assumed")
+            }
             rows.append(
                 [
                     node.name ?? String(node.id?.prefix(8) ?? ""), Self.text(stage.layers),
