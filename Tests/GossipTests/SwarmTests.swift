@@ -174,6 +174,19 @@ import Wire
         }
     }
 
+    @Test func `an idle observer wakes about once a second`() {
+        let network = swarm(4, NetSettings(seed: 42))
+        let observer = network.add(flags: .transient)
+        network.on(observer) { core, start, outgoing in
+            var wakeCount = 0
+            while core.nextDeadline < start + .seconds(60), wakeCount < 1_000 {
+                core.fire(at: max(start, core.nextDeadline), into: &outgoing)
+                wakeCount += 1
+            }
+            #expect((60..<90).contains(wakeCount))
+        }
+    }
+
     @Test func `a restarted node replaces what it said before`() {
         let network = swarm(8, NetSettings(seed: 43))
         network.run(for: .seconds(5))

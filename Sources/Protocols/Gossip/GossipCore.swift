@@ -337,9 +337,10 @@ public struct GossipCore: ~Copyable, MessageCore {
     }
 
     /// Removes expired node states, gossip requests, backoffs and bans. Runs four times a second,
-    /// and less often when idle.
+    /// and less often when idle or in a client, of which one computer may run hundreds.
     private mutating func expire(at now: Instant) {
-        expireAt = now + restInterval(at: now) / 8
+        let least = context.record.isTransient ? settings.probeInterval / 2 : .zero
+        expireAt = now + max(restInterval(at: now) / 8, least)
         view.expire(at: now, settings)
         states.expireMarks(at: now)
         for owner in states.aging(at: now, context) {

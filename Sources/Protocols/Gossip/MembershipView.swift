@@ -304,9 +304,12 @@ struct MembershipView: Sendable {
         _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
         let settings = context.settings
+        guard !context.record.isTransient else {
+            promoteAt = .never
+            return
+        }
         let gap = promoteGap ?? settings.promoteInterval
         promoteAt = now + context.random.jittered(gap)
-        guard !context.record.isTransient else { return }
         if links.isEmpty { retryContacts(at: now, &context, into: &outgoing) }
         bridge(to: known, at: now, &context, into: &outgoing)
         var wanted = min(
