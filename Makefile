@@ -5,7 +5,10 @@ SWIFT ?= swift
 DEBUG_INFO ?= none
 # SwiftPM plans the build again whenever its environment differs, so make's variables stay out.
 SWIFT_ENV = env $(addprefix -u ,MAKEFLAGS MAKELEVEL MAKEOVERRIDES MFLAGS MODULE TEST RELEASE)
-SWIFT_BUILD = $(SWIFT) build -debug-info-format $(DEBUG_INFO)
+# The compilers take a fifth less time with jemalloc and huge pages, where that is installed.
+JEMALLOC := $(wildcard /usr/lib/$(shell uname -m)-linux-gnu/libjemalloc.so.2)
+FAST_MALLOC = $(if $(JEMALLOC),LD_PRELOAD=$(JEMALLOC) MALLOC_CONF=thp:always)
+SWIFT_BUILD = $(FAST_MALLOC) $(SWIFT) build -debug-info-format $(DEBUG_INFO)
 BUILD_RELEASE = $(SWIFT_ENV) $(SWIFT_BUILD) -c release --pkg-config-path "$(CURDIR)/.build/archives"
 BUILD_DEBUG = $(SWIFT_ENV) SWIFT_EXEC="$(CURDIR)/Scripts/setup/incremental-swiftc.sh" \
 	$(SWIFT_BUILD) --scratch-path .build/dev --disable-index-store -Xswiftc -use-ld=lld
@@ -249,7 +252,7 @@ fuzz: build jobs
 	$(BIN)/bored-bench fuzz 1000000
 
 lint:
-	$(SWIFT) format lint --parallel --strict --recursive $(SOURCES)
+	$(FAST_MALLOC) $(SWIFT) format lint --parallel --strict --recursive $(SOURCES)
 
 format:
 	$(SWIFT) format --parallel --in-place --recursive $(SOURCES)
