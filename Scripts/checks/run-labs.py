@@ -54,13 +54,21 @@ class Verdict(enum.IntEnum):
         return self.name.lower().replace("_", " ")
 
 
-def reap() -> dict[int, int]:
-    """Returns the exit codes of the children that have ended, by process ID."""
-    codes = {}
+@dataclass(frozen=True)
+class Result:
+    verdict: Verdict
+    seconds: float
+    cpu_seconds: float
+
+
+def reap() -> dict[int, tuple[int, float]]:
+    """Returns the exit code and CPU seconds of each child that has ended, by process ID."""
+    found = {}
     with contextlib.suppress(ChildProcessError):
-        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
-            codes[ended[0]] = os.waitstatus_to_exitcode(ended[1])
-    return codes
+        while (ended := os.wait4(-1, os.WNOHANG))[0]:
+            pid, status, usage = ended
+            found[pid] = (os.waitstatus_to_exitcode(status), usage.ru_utime + usage.ru_stime)
+    return found
 
 
 def children() -> list[int]:
@@ -93,13 +101,13 @@ def end_descendants(group: int) -> None:
 
 def await_verdict(pid: int, timeout: float) -> Verdict:
     deadline = time.monotonic() + timeout
-    while (code := reap().get(pid)) is None:
+    while (ended := reap().get(pid)) is None:
         event = signal.sigtimedwait(EVENTS, max(0, deadline - time.monotonic()))
         if event is None:
             return Verdict.TIMED_OUT
         if event.si_signo in STOPS:
             return Verdict.INTERRUPTED
-    return Verdict.FAILED if code else Verdict.PASSED
+    return Verdict.FAILED if ended[0] else Verdict.PASSED
 
 
 def supervise(lab: Lab, program: Path, log: Path) -> Verdict:
@@ -137,8 +145,8 @@ def start(lab: Lab, program: Path, log: Path) -> int:
         os._exit(Verdict.FAILED)
 
 
-def run(labs: list[Lab], program: Path, logs: Path, jobs: int) -> dict[Lab, tuple[Verdict, float]]:
-    """Returns the verdict and the seconds of each lab that has started."""
+def run(labs: list[Lab], program: Path, logs: Path, jobs: int) -> dict[Lab, Result]:
+    """Returns the result of each lab that has started."""
     signal.pthread_sigmask(signal.SIG_BLOCK, EVENTS)
     waiting = deque(labs)
     running: dict[int, tuple[Lab, float]] = {}
@@ -154,24 +162,26 @@ def run(labs: list[Lab], program: Path, logs: Path, jobs: int) -> dict[Lab, tupl
             waiting.clear()
             for pid in running:
                 os.kill(pid, signal.SIGTERM)
-        for pid, code in reap().items():
+        for pid, (code, cpu_seconds) in reap().items():
             lab, began = running.pop(pid)
-            results[lab] = (Verdict(code) if code >= 0 else Verdict.FAILED, time.monotonic() - began)
-            print(f"lab {lab.name}: {results[lab][0]}", flush=True)
+            verdict = Verdict(code) if code >= 0 else Verdict.FAILED
+            results[lab] = Result(verdict, time.monotonic() - began, cpu_seconds)
+            print(f"lab {lab.name}: {verdict}", flush=True)
     return results
 
 
-def report(labs: list[Lab], results: dict[Lab, tuple[Verdict, float]], logs: Path) -> bool:
+def report(labs: list[Lab], results: dict[Lab, Result], logs: Path) -> bool:
     """Prints the end of each log that needs reading and a summary. Returns whether none failed."""
-    verdicts = [results[lab][0] if lab in results else Verdict.INTERRUPTED for lab in labs]
-    for lab, (verdict, _) in results.items():
-        if verdict not in (Verdict.PASSED, Verdict.INTERRUPTED):
+    verdicts = [results[lab].verdict if lab in results else Verdict.INTERRUPTED for lab in labs]
+    for lab, result in results.items():
+        if result.verdict not in (Verdict.PASSED, Verdict.INTERRUPTED):
             log = logs / f"{lab.name}.log"
-            print(f"\n==== {lab.name} {verdict}. The end of {log}:")
+            print(f"\n==== {lab.name} {result.verdict}. The end of {log}:")
             print(*log.read_text(errors="replace").splitlines()[-SHOWN_LINE_COUNT:], sep="\n")
     print()
-    for lab, (verdict, seconds) in sorted(results.items(), key=lambda item: -item[1][1]):
-        print(f"{seconds:6.0f} s of {lab.timeout:<4g} {lab.name:<18} {verdict}")
+    for lab, result in sorted(results.items(), key=lambda item: -item[1].seconds):
+        times = f"{result.seconds:6.0f} s of {lab.timeout:<4g} {result.cpu_seconds:5.1f} s of CPU"
+        print(f"{times}  {lab.name:<18} {result.verdict}")
     passed, skipped = verdicts.count(Verdict.PASSED), verdicts.count(Verdict.SKIPPED)
     failed = len(labs) - passed - skipped
     print(f"labs: {passed} passed, {failed} failed, {skipped} skipped")

@@ -103,6 +103,11 @@ class RunnerTests(unittest.TestCase):
             self.assertIn("SKIPPED: needs qemu", output)
             self.assertIn("labs: 0 passed", output)
 
+    def test_the_cpu_time_of_a_lab_includes_its_children(self) -> None:
+        self.add("busy", "python3 -c 'import time\nwhile time.process_time() < 0.5: pass'; true")
+        _, output = self.run_labs()
+        self.assertGreaterEqual(float(output.partition(" s of CPU  busy")[0].split()[-1]), 0.5)
+
     def test_a_name_selects_a_lab_and_an_unknown_one_runs_none(self) -> None:
         for name in "ab":
             self.add(name, f"echo {name} >> runs")
