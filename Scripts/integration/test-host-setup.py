@@ -285,10 +285,11 @@ def test(lab: Lab) -> None:
     shared = [share, *swift_runtime(lab.bored)]
     wsl, lima = Host(lab, "wsl", "", shared), Host(lab, "lima", "", shared)
     with ThreadPoolExecutor() as pool:
-        runs = [pool.submit(test_windows, share, wsl), pool.submit(test_macos, share, lima)]
-        for each in (test_wslconfig, test_windows_refusals, test_macos_refusals):
-            runs.append(pool.submit(each, share))
-        for run in runs:
+        # The agent compiles C# as it starts, so no other PowerShell may take its CPU time.
+        for run in [pool.submit(test_windows, share, wsl), pool.submit(test_macos, share, lima)]:
+            run.result()
+        others = test_wslconfig, test_windows_refusals, test_macos_refusals
+        for run in [pool.submit(each, share) for each in others]:
             run.result()
     print("Against mocks, the scripts for Windows and macOS install, report, upgrade and remove")
 
