@@ -67,7 +67,7 @@ func support(_ name: String, _ imports: [Target.Dependency]) -> Target {
 /// The modules whose tests have hot loops of their own. Optimizing the other tests takes more time
 /// than it saves.
 let optimizedTests: Set = [
-    "Sessions", "Kademlia", "Gossip", "Placement", "Pipelines", "MeshNode", "Tensors",
+    "Sessions", "Kademlia", "Gossip", "Placement", "Pipelines", "Tensors",
     "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine", "Groups",
 ]
 
