@@ -29,7 +29,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: reference-models test-reference test-package test-household kubernetes
 .PHONY: jobs install-jobs package-jobs service-files release test-release manual transcripts
 .PHONY: archives compare-builds timestamps test-large-model test-ollama test-agents
-.PHONY: labs ci-lint ci-arm64 ci-gpu ci-tests ci-idle-checks ci-tidy ci-reference ci-without-labs
+.PHONY: labs ci-lint ci-arm64 ci-gpu ci-tests ci-idle-checks ci-tidy ci-reference
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -288,11 +288,10 @@ compare-builds: program
 
 # ci-lint, ci-arm64, ci-gpu, ci-tests and labs also run alone. The first three use the core that the
 # build often leaves idle. They can be starved for minutes, so they must have no timeout.
-ci: ci-without-labs
-	$(MAKE) -o program labs
-ci-without-labs: deps
+ci: deps
 	$(MAKE) -j 2 build-tests ci-idle-checks
 	$(MAKE) ci-tests
+	$(MAKE) -o program labs
 ci-idle-checks: python
 	nice -n 19 chrt --idle 0 $(MAKE) ci-lint ci-arm64 ci-gpu
 
