@@ -11,8 +11,11 @@ import Testing
 final class InstalledService {
     private static let beginning = #"""
         set -eu
-        # Other users don't share the caller's caches or token.
-        unset XDG_CACHE_HOME HF_HOME HF_TOKEN HF_TOKEN_PATH
+        # Other users don't share the caller's settings.
+        for name in $(compgen -e); do
+            [[ $name =~ ^(PATH|LD_LIBRARY_PATH|HOME|place|bored|BORED_NO_.*|HF_ENDPOINT)$ ]] \
+                || unset "$name"
+        done
         ip link set lo up
         cp -a /etc "$place/etc" && mount --bind "$place/etc" /etc
         mount -t tmpfs tmpfs /var/lib && mount -t tmpfs tmpfs /run
