@@ -128,6 +128,17 @@ import Testing
         #expect(run.code == 0 && layers == [[0, 2], [2, 4]], "\(run.output)")
     }
 
+    @Test func `only another computer's speed is called assumed`() throws {
+        let path = try TinyModelFile().write(in: mesh)
+        try mesh.start(1, ["--memory", "1G", "--no-local-discovery", "--no-port-mapping"])
+        let words = "plan \(path) --peer \(try mesh.address(1))"
+        let remote = try model(nil, words)
+        #expect(remote.code == 0 && remote.output.contains("speed assumed"), "\(remote.output)")
+        let local = try model(nil, words + " --data \(mesh.data(1))")
+        #expect(local.code == 0 && local.output.contains("notes"), "\(local.output)")
+        #expect(!local.output.contains("speed assumed"), "\(local.output)")
+    }
+
     @Test(arguments: ["plan", "get"])
     func `an unsupported architecture is refused before its weights`(command: String) throws {
         let header = #"{"w":{"dtype":"F16","shape":[2048,1024],"data_offsets":[0,4194304]}}"#
