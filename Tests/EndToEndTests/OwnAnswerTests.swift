@@ -10,11 +10,11 @@ import Testing
 
     /// Starts a node that is outside its serving hours, and returns the arguments for a local
     /// prompt.
-    private func nodeAtWork(_ mesh: ProcessMesh) throws -> [String] {
+    private func nodeAtWork(_ mesh: ProcessMesh, mode: String) throws -> [String] {
         // Half a day from now, for an hour.
         let hour = (WallTime.now().minuteOfDay / 60 + 12) % 24
         let hours = "\(hour):00-\((hour + 1) % 24):00"
-        try mesh.start(0, ["--run", "auto", "--hours", hours])
+        try mesh.start(0, ["--run", mode, "--hours", hours])
         let address = try mesh.address(0)
         let busy = try mesh.health(of: address) { $0.field("presence") == "\"outside hours\"" }
         #expect(busy.field("presence") == "\"outside hours\"", "\(busy.output)")
@@ -29,20 +29,23 @@ import Testing
 
     @Test func `outside the hours in which the computer works for others`() throws {
         let mesh = try ProcessMesh(named: "owner")
-        let way = try nodeAtWork(mesh)
+        // With "auto", the node would leave the request to the command while other tests keep the
+        // CPUs busy.
+        let way = try nodeAtWork(mesh, mode: "always")
         let answer = try mesh.run(Self.question + way)
         #expect(answer.code == 0, "\(answer.output)")
         let alone = try mesh.run(Self.question + ["--alone", "--data", mesh.clientData])
         #expect(answer.field("ids") != nil && answer.field("ids") == alone.field("ids"))
         // The node has sampled the tokens too, so that no step waited for the command.
-        let counters = try mesh.run(["counters", "--json", "--data", mesh.data(0)])
-        #expect(
-            counters.field("tokensGenerated").flatMap { Int($0) } ?? 0 > 0, "\(counters.output)")
+        try eventually(showing: mesh.logs) {
+            let counters = try mesh.run(["counters", "--json", "--data", mesh.data(0)])
+            return counters.field("tokensGenerated").flatMap { Int($0) } ?? 0 > 0
+        }
     }
 
     @Test func `by the gateway, too, which names the models that it can ask`() throws {
         let mesh = try ProcessMesh(named: "gateway")
-        let (server, address) = try mesh.serve(try nodeAtWork(mesh))
+        let (server, address) = try mesh.serve(try nodeAtWork(mesh, mode: "auto"))
         defer { server.stop() }
         let models = try HTTPExchange("GET", "/v1/models", at: address).json()
         #expect(models["data"]?.array?.compactMap { $0["id"]?.string } == ["boredling"])
