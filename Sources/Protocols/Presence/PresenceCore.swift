@@ -58,7 +58,7 @@ public struct PresenceCore: Sendable {
     /// to suspend work) changed.
     public mutating func observe(_ signals: Signals, at now: Instant) -> Bool {
         self.signals = signals
-        let isFull = policy.mode != .always && signals.foreignLoadPercent ?? 0 >= 85
+        let isFull = policy.mode.hasLowPriority && signals.foreignLoadPercent ?? 0 >= 85
         fullLoadSince = isFull ? fullLoadSince ?? now : nil
         isStarved = fullLoadSince.map { now.since($0) >= .seconds(5) } ?? false
         for (index, reason) in PresencePolicy.reasons.enumerated() {

@@ -16,6 +16,14 @@ public struct PresencePolicy: Hashable, Sendable {
         /// and user activity never stop work for the circle.
         case circle
         case never
+
+        /// Whether the node computes only on cores that no other program needs.
+        public var hasLowPriority: Bool {
+            switch self {
+            case .always, .circle: false
+            case .auto, .never: true
+            }
+        }
     }
 
     public var mode = Mode.auto

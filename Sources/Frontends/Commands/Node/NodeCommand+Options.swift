@@ -122,8 +122,7 @@ extension NodeCommand {
         loop.directory = directory
         loop.warn = { log.write("model", $0) }
         loop.logLedger = { log.write("ledger", $0) }
-        // A dedicated machine does not need to run at low priority.
-        loop.isBackground = ![.always, .circle].contains(presence.policy.mode)
+        loop.isBackground = presence.policy.mode.hasLowPriority
         return loop
     }
 
